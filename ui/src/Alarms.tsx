@@ -1,13 +1,14 @@
-// The alerts above every page: lost sites, VMs that run twice, split brains, operators that are down, and unreadable data.
+// The alerts above every page: approvals that wait, lost sites, VMs that run twice, split brains, operators that are down, and unreadable data.
 
 import { Alert, type AlertProps, Button, Form } from "@patternfly/react-core";
 import { type ReactNode, useState } from "react";
 import { Link } from "react-router";
-import { useBoard, useGaps, useLive } from "./api/board";
+import { useBoard, useGaps, useLive, useOffers } from "./api/board";
 import { answer, api, type Schema } from "./api/client";
 import { useSessionChange } from "./api/session";
+import { ActionButton } from "./dialogs/ActionButton";
+import { Approvals } from "./dialogs/Approvals";
 import { SiteFailoverButton, workloadCount } from "./dialogs/SiteFailover";
-import { ResolveButton } from "./dialogs/SplitBrain";
 import { Field } from "./parts/Field";
 import { Failure, Message } from "./parts/Message";
 import { Age } from "./parts/Time";
@@ -32,6 +33,11 @@ export function Alarms({ namespaces }: { namespaces: string[] }) {
           is down too, Testudo's syncs have stopped.
         </Alarm>
       )}
+      {board?.runs
+        .filter((run) => run.waitingSteps.length > 0)
+        .map((run) => (
+          <Approvals key={run.id} row={run} />
+        ))}
       {gaps.map((gap) => (
         <Alarm key={gap.id} variant={GAPS[gap.cause][0]} title={GAPS[gap.cause][1]}>
           <Message text={gap.message} />
@@ -105,6 +111,7 @@ function SplitBrains() {
   const vms = board.vms.filter((vm) => vm.splitBrain);
   const open = vms.find((vm) => !vm.splitBrain?.kept);
   const subject = board.groups.find(({ pair, name }) => pair === open?.pair && name === open.group) ?? open;
+  const offer = useOffers(subject?.id ?? "").find(({ action }) => action.verb === "resolve");
   if (vms.length === 0) return null;
   return (
     <Alarm variant="danger" title={`Split brain: ${few(vms.map(({ vm }) => vm))}`}>
@@ -112,7 +119,7 @@ function SplitBrains() {
         {subject
           ? "Both clusters wrote while they were disconnected. Replication is stopped until you choose which data to keep."
           : "The data to keep is chosen. The other side discards its writes once the VMs have stopped there."}
-        {subject && <ResolveButton subject={subject} text={`Resolve ${subject.name}`} />}
+        {subject && offer && <ActionButton offer={{ ...offer, label: `Resolve ${subject.name}` }} />}
       </div>
     </Alarm>
   );

@@ -21,37 +21,6 @@ function failingOver(board: Board, subject: Subject): Obstacle {
   return running && `${running.title} ${running.name} has not ended.`;
 }
 
-export const ofGroupFailover = (board: Board, group: Schema["Group"]): Obstacle =>
-  unreachable(board, group, group.standbyCluster) ?? failingOver(board, group);
-
-/** A Ramen action that waits can be replaced by another, so only its target matters. */
-export const ofRamenAction = (board: Board, application: Schema["Application"], to: string): Obstacle =>
-  unreachable(board, application, to);
-
-export function ofInstanceOperation(
-  board: Board,
-  instance: Schema["Instance"],
-  type: Schema["OperationType"],
-): Obstacle {
-  const { activeCluster: primary, standbyCluster: standby, verdict } = instance;
-  const needed: Partial<Record<Schema["OperationType"], (string | null)[]>> = {
-    failover: [standby],
-    undo: [standby],
-    cancel: [primary],
-    reprotect: [primary, standby],
-    synconce: [primary, standby],
-  };
-  // The operator does not list a failover while the instance is paused or replaces another, but accepts it.
-  const isAccepted = type === "failover" && (instance.operations.includes("resume") || isSourceLost(board, instance));
-  if (!instance.operations.includes(type) && !isAccepted) return `This is not possible in the state ${verdict.state}.`;
-  return (
-    unreachable(board, instance, ...(needed[type] ?? [])) ??
-    (type === "failover" ? failingOver(board, instance) : undefined)
-  );
-}
-
-export const isSourceLost = (board: Board, subject: Subject) => !!unreachable(board, subject, subject.activeCluster);
-
 export function ofTest(board: Board, subject: Schema["Group"] | Schema["Instance"] | Schema["Application"]): Obstacle {
   const shared = unreachable(board, subject, subject.standbyCluster) ?? failingOver(board, subject);
   if (shared) return shared;
@@ -69,9 +38,6 @@ export function ofTest(board: Board, subject: Schema["Group"] | Schema["Instance
 /** A recovery point is tested and restored on its own site, whatever the state of the replica. */
 export const ofPoint = (board: Board, subject: Subject, point: Schema["Point"]): Obstacle =>
   unreachable(board, subject, point.site) ?? failingOver(board, subject);
-
-export const ofResolution = (board: Board, subject: Subject): Obstacle =>
-  unreachable(board, subject, subject.activeCluster, subject.standbyCluster);
 
 /** Protecting needs both clusters of a pair. */
 export function ofProtection(pair: Schema["Pair"] | undefined): Obstacle {

@@ -64,10 +64,6 @@ export const lostSites = (board: Board, subject: Subject) =>
     .filter((site) => site.verdict.health === "critical")
     .map((site) => site.name);
 
-/** Whether a lost site's banner counts this subject. Its own engine may not have noticed the loss yet. */
-export const isAffected = (board: Board, subject: Subject) =>
-  board.outages.some(({ recoveries }) => recoveries.some(({ workloads }) => workloads.includes(subject.id)));
-
 /** The VMs of a group, or the VM itself, as far as they are in split brain. */
 export const splitVms = (board: Board, subject: Subject) =>
   board.vms.filter(

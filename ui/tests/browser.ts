@@ -81,7 +81,16 @@ export async function isUnavailable(page: Page, name: string, reason: string) {
   await expect(page.getByRole("tooltip")).toHaveText([reason]);
   await button.blur();
   await expect(page.getByRole("tooltip")).toHaveCount(0);
+  // A touch screen has no tooltip.
+  await button.dispatchEvent("click");
+  await expect(page.getByRole("dialog")).toContainText(reason);
+  await page.getByRole("button", { name: "OK", exact: true }).click();
+  await button.blur();
 }
+
+/** What the open dialog reports beside its button. */
+export const notice = (page: Page, title: "Data at risk" | "This would not complete now" | "Not included") =>
+  page.getByRole("dialog").getByRole("region", { name: title });
 
 /** Clicks the button of the open dialog, after typing the name that it asks for. */
 export async function confirm(page: Page, verb: string, name?: string) {
@@ -99,7 +108,7 @@ export async function confirm(page: Page, verb: string, name?: string) {
 /** Nothing that would change something can be clicked, and there are so many such buttons at least. */
 export async function isReadOnly(page: Page, buttons = 0) {
   const all = page.getByRole("button", {
-    name: /^(Fail|Test|Protect\b|Create|Edit|Delete|Stop|Clean|Abort|Drill|Pause|Sync|Relocate|Request|Start|Approve|Resume|Resolve|Restore|Keep|Take|Change the)/,
+    name: /^(Fail|Test|Protect\b|Create|Edit|Delete|Stop|Clean|Abort|Drill|Pause|Sync|Relocate|Request|Start|Approve|Resume|Resolve|Restore|Reprotect|Finish|Keep|Take|Change the)/,
   });
   await expect.poll(() => all.count()).toBeGreaterThanOrEqual(buttons);
   for (const button of await all.all()) await expect(button).toBeDisabled();
@@ -131,7 +140,13 @@ const IN_DOCS = [
   "plan-editor-light",
 ];
 
-/** Judges what is shown, and keeps pictures of it: light and dark at 1280 pixels, and at 390. */
+/** A dialog's blockers, data at risk, consent and button need no scrolling. */
+async function hasClosingInSight(page: Page, what: string) {
+  for (const part of await page.locator(".closing :is(.notice, .consent, [type=submit])").all())
+    await expect.soft(part, what).toBeInViewport({ ratio: 0.99 });
+}
+
+/** Judges what is shown, and keeps pictures of it: light and dark at 1280 pixels, at 390, and a dialog in a low window. */
 export async function look(page: Page, name: string) {
   const keep = async (variant: string) => {
     const picture = `${name}-${variant}`;
@@ -166,5 +181,11 @@ export async function look(page: Page, name: string) {
   await page.emulateMedia({ colorScheme: "light" });
   await page.setViewportSize({ width: 390, height: 844 });
   await keep("narrow");
+  await hasClosingInSight(page, `${name} on a phone`);
+  if (await page.getByRole("dialog").isVisible()) {
+    await page.setViewportSize({ width: 1366, height: 650 });
+    await keep("low");
+    await hasClosingInSight(page, `${name} in a low window`);
+  }
   await page.setViewportSize({ width: 1280, height: 800 });
 }

@@ -1,7 +1,7 @@
 // One site with workloads of all engines is lost.
 
 import { expect, type Page } from "@playwright/test";
-import { confirm, go, hasFixes, isUnavailable, logIn, look, press, row, state, test, tile } from "./browser";
+import { confirm, go, hasFixes, isUnavailable, logIn, look, notice, press, row, state, test, tile } from "./browser";
 import { apply, Lab, QUICK_PROBES } from "./lab";
 
 const lab = new Lab();
@@ -147,12 +147,23 @@ test("one banner, by keyboard, fails over all engines in the order of a plan, an
   expect(await page.getByRole("main").evaluate((main) => main.scrollTop + window.scrollY)).toBe(0);
   await look(page, "site-lost");
 
+  // Testudo may not have noticed the loss yet either.
+  await page.getByRole("button", { name: "Fail over: shop" }).click();
+  await expect(dialog).toContainText("shop is part of a recovery plan");
+  await look(page, "workload-in-a-plan");
+  await dialog.getByLabel("Without the plan").check();
+  await expect(dialog.getByRole("radio", { name: "Unplanned" })).toBeChecked();
+  await expect(notice(page, "Data at risk")).toContainText("writes after");
+  await expect(notice(page, "Data at risk")).not.toContainText("None");
+  await dialog.getByRole("button", { name: "Cancel" }).click();
+
   await press(page, banner.getByRole("button"));
   await expect(dialog).toContainText("The source may still be running.");
-  await expect(row(page, "failovers", "Recovery plan: shop, database")).toContainText("web: The writes after");
-  await expect(row(page, "failovers", "Recovery plan: shop, database")).toContainText("db: Any writes after");
+  await expect(row(page, "failovers", "Recovery plan: shop, database")).toBeVisible();
+  for (const risk of ["web: The writes after", "db: Any writes after"])
+    await expect(notice(page, "Data at risk")).toContainText(risk);
   await expect(row(page, "failovers", "Global group")).toContainText("app-1, app-2");
-  await expect(row(page, "failovers", "web01").first()).toContainText("The VM is in no group.");
+  await expect(notice(page, "Not included")).toContainText("web01: The VM is in no group.");
   const start = dialog.getByRole("button", { name: "Fail over 5 workloads" });
   await expect(start).toBeDisabled();
   await look(page, "site-plan");
@@ -167,9 +178,12 @@ test("one banner, by keyboard, fails over all engines in the order of a plan, an
   await context.clearCookies();
   const later = await context.newPage();
   await logIn(later, lab);
-  await later.getByRole("link", { name: "Follow the failovers" }).click();
-  await later.getByRole("button", { name: "Approve: go" }).waitFor();
+  const first = later.getByRole("alert").locator(".pf-v6-c-alert").first();
+  await expect(first).toContainText("Step go of store needs an approval");
+  await expect(first.getByRole("button", { name: "Approve: go" })).toBeInViewport();
   await look(later, "site-approval");
+  await go(later, "Operations");
+  await expect(row(later, "running operations", "Plan store")).toContainText("Waiting for approval");
   await later.getByRole("button", { name: "Approve: go" }).click();
   await confirm(later, "Approve");
   await expect(state(later)).toHaveText("Completed");
@@ -180,6 +194,8 @@ test("one banner, by keyboard, fails over all engines in the order of a plan, an
   await expect(later.getByRole("status")).toContainText("1 of 5 failovers failed or did not start: web01");
   await expect(row(later, "failovers", "Not started")).toContainText("The VM is in no group.");
   await expect(later.getByRole("progressbar")).toHaveAttribute("aria-valuetext", "5 of 6");
+  await expect(row(later, "failovers", "Recovery plan:")).toContainText("writes after");
+  await expect(row(later, "workloads that are left", "web01").getByRole("button")).toHaveText("Create a group");
   await look(later, "site-failed-over");
   expect(await onWest("-n vms vmi")).toMatch(/db01\n.*web01$/);
   expect(await onWest("-n shop pods")).toContain("db-0");
@@ -215,4 +231,31 @@ test("nothing that needs the lost site is offered", async ({ page }) => {
     await expect(page.getByRole("heading", { name: `${operation} of mail` })).toBeVisible();
     await page.goBack();
   }
+});
+
+test("when the site is back, the overview leads to the plan's failback, also from a workload's row", async ({
+  page,
+}) => {
+  await logIn(page, lab, token);
+  await lab.fault("east up");
+  const dialog = page.getByRole("dialog");
+  const step = (name: string) => row(page, "steps to return to east", name);
+  await expect(page.getByRole("heading", { name: "Cluster east is back" })).toBeVisible();
+  await expect(row(page, "plans", "store")).toContainText("Failed over");
+  await expect(step("mail").getByRole("button", { name: "Fail back: mail" })).toBeEnabled();
+  await expect(step("store").getByRole("button", { name: "Fail back: plan store" })).toBeEnabled();
+  await look(page, "site-back");
+
+  await row(page, "protected workloads", "database").getByRole("button", { name: "Fail back: database" }).click();
+  await expect(dialog).toContainText("database is part of a recovery plan");
+  await expect(dialog.getByRole("heading", { level: 1 })).toContainText("store");
+  await confirm(page, "Fail back");
+  await expect(page.getByRole("heading", { name: "Failback of store" })).toBeVisible();
+  await page.getByRole("button", { name: "Approve: go" }).click();
+  await confirm(page, "Approve");
+  await expect(state(page)).toHaveText("Completed");
+  expect(await lab.run("kubectl --context east -n shop get pods -o name")).toContain("db-0");
+  await go(page, "Overview");
+  await expect(step("mail")).toBeVisible();
+  await expect(step("store")).toHaveCount(0);
 });

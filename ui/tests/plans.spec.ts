@@ -1,5 +1,5 @@
 import { expect, type Page } from "@playwright/test";
-import { confirm, go, isReadOnly, logIn, look, row, state, test } from "./browser";
+import { confirm, go, isReadOnly, logIn, look, notice, row, state, test } from "./browser";
 import { apply, Lab, QUICK_PROBES } from "./lab";
 
 const lab = new Lab();
@@ -81,21 +81,15 @@ test("a plan shows its graph, and a check that fails with its fix", async ({ pag
   await expect(state(page)).toHaveText("Ready");
 });
 
-test("a run is not offered to a user who may not do all of its steps", async ({ page }) => {
-  await openPlan(page);
-  await choose(page, "Planned failover to west");
-  await expect(page.getByRole("dialog")).toContainText(`User ${ON_CALL} may not get secrets west`);
-  await expect(page.getByRole("button", { name: "Fail over", exact: true })).toBeDisabled();
-  await look(page, "dry-run-blocked");
-  // As in docs/install/console.md.
+test("a run is not offered to a user who may neither run the plan nor do all of its steps", async ({ page }) => {
   await lab.run(`
-    kubectl -n dr-plans create role plan-sites --verb=get --resource=secrets --resource-name=east --resource-name=west
-    kubectl -n dr-plans create role plan-dns --verb=create,patch --resource=dnsendpoints
-    kubectl create clusterrole plan-tests --verb=delete --resource=testfailovers,disasterdrills
-    kubectl -n dr-plans create rolebinding plan-sites --role=plan-sites --user=${ON_CALL}
-    kubectl -n dr-plans create rolebinding plan-dns --role=plan-dns --user=${ON_CALL}
-    kubectl create clusterrolebinding plan-tests --clusterrole=plan-tests --user=${ON_CALL}`);
-  await expect(page.getByRole("button", { name: "Fail over", exact: true })).toBeEnabled();
+    kubectl get clusterrole farshore-console-operator -o json |
+      sed 's/"farshore-console-operator"/"no-run"/; s/"run"/"none"/; /"resourceVersion"/d' | kubectl create -f -`);
+  await openPlan(page, await lab.user("no-run", "no-run"));
+  await choose(page, "Planned failover to west");
+  await expect(notice(page, "This would not complete now")).toContainText("may not run recoveryplans shop");
+  await expect(page.getByRole("dialog").getByRole("button", { name: "Fail over", exact: true })).toBeDisabled();
+  await look(page, "dry-run-blocked");
 });
 
 test("a test verifies the plan and predicts its time, until the plan changes", async ({ page }) => {
@@ -150,7 +144,7 @@ test("a planned run has exactly those steps, and is paused, approved by an appro
 
   const other = await browser.newPage();
   await logIn(other, lab);
-  await row(other, "runs", "Waiting for approval").getByRole("link").click();
+  await other.getByRole("link", { name: "See the run" }).click();
   await expect(other.getByRole("main")).toContainText(`may not approve step go-live; these may: ${ON_CALL}`);
   await expect(other.getByRole("button", { name: "Approve: go-live" })).toBeDisabled();
   await other.close();
@@ -193,7 +187,9 @@ test("a failback is aborted before its last step", async ({ page }) => {
   expect([await vmRunsOn("east"), await vmRunsOn("west")]).toEqual([true, false]);
 });
 
-test("after the loss of a site, only the unplanned run can start, with a warning", async ({ page }) => {
+test("after the loss of a site, the role for the night runs the plan, and finishes an aborted run", async ({
+  page,
+}) => {
   await openPlan(page);
   // The aborted failback has left the Testudo instance without a standby.
   await lab.run(
@@ -210,29 +206,50 @@ test("after the loss of a site, only the unplanned run can start, with a warning
   );
   await lab.fault("east down");
   await page.getByText("Cluster east is unreachable").first().waitFor({ timeout: 180_000 });
+  const dialog = page.getByRole("dialog");
   await page.getByRole("button", { name: "Start a run: shop" }).click();
-  const [dialog, unplanned] = [page.getByRole("dialog"), page.getByRole("radio", { name: /^Unplanned/ })];
-  await expect(unplanned).toBeChecked();
   await page.getByRole("radio", { name: /^Planned/ }).check();
   await expect(dialog).toContainText("If the source is lost, choose an unplanned failover.");
   await expect(dialog.getByRole("button", { name: "Fail over" })).toBeDisabled();
-  await unplanned.check();
+  await page.getByRole("radio", { name: /^Unplanned/ }).check();
   await expect(dialog).toContainText("The source may still be running.");
-  await expect(dialog).toContainText(/web: Up to .* The writes after/);
+  await expect(notice(page, "Data at risk")).toContainText(/web: Up to .* The writes after/);
   await look(page, "dry-run-unplanned");
-  await confirm(page, "Fail over", "shop");
+  await dialog.getByRole("button", { name: "Cancel" }).click();
+
+  // The plan has a DNS step and probes, and the user has only the role that the guide asks for.
+  await page.getByRole("button", { name: "Fail over 3 workloads" }).click();
+  await expect(dialog.getByRole("checkbox", { name: "shop" })).toBeChecked();
+  await confirm(page, "Fail over 3 workloads", "east");
+  await page.getByRole("link", { name: "See the run" }).click();
   await expect(state(page)).toHaveText("Waiting for approval");
   await expect(step(page, "failover/db")).toContainText("Completed");
+  await expect(step(page, "failover/web")).toContainText("Data lost: The writes after");
+  await steer(page, "Abort");
+  await expect(state(page)).toHaveText("Aborted");
+  await expect(step(page, "dns/traffic")).toContainText("Skipped");
+  expect(await vmRunsOn("west")).toBe(true);
+
+  await go(page, "Overview");
+  await expect(row(page, "plans", "shop")).toContainText("Unfinished");
+  await look(page, "plan-unfinished");
+  await row(page, "plans", "shop")
+    .getByRole("button", { name: /^Finish/ })
+    .click();
+  await expect(dialog.getByRole("list")).toContainText("traffic");
+  const name = dialog.getByLabel("Type shop to confirm");
+  if (await name.isVisible()) await name.fill("shop");
+  await dialog.locator("[type=submit]").click();
   await steer(page, "Approve");
   await expect(state(page)).toHaveText("Completed");
-  await expect(step(page, "failover/web")).toContainText("Data lost: The writes after");
+  await expect(step(page, "dns/traffic")).toContainText("Completed");
   expect(await vmRunsOn("west")).toBe(true);
 });
 
 test("a viewer cannot start a run, and a user without plans is told so on their pages only", async ({ page }) => {
   await lab.fault("east up");
   await openPlan(page, auditor);
-  await expect(page.getByRole("table", { name: "runs" }).getByRole("link")).toHaveCount(4);
+  await expect(page.getByRole("table", { name: "runs" }).getByRole("link")).toHaveCount(5);
   await isReadOnly(page, 1);
   await page.getByRole("button", { name: "Log out" }).click();
 

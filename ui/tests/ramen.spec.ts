@@ -45,10 +45,10 @@ test("the page says who waits for whom, and asks the rest of the group", async (
   await expect(row(page, "workloads", "Promote its volumes on west")).toHaveCount(2);
   await look(page, "ramen-plan");
   await confirm(page, "Fail over", "global-replication-group-01");
-  await expect(row(page, "applications", "Cleaning Up")).toHaveCount(2);
+  await expect(row(page, "applications", "Failed over")).toHaveCount(2);
   expect(await placed()).toBe("west west");
   await lab.fault("east up");
-  await expect(row(page, "applications", "Completed")).toHaveCount(2);
+  await expect(row(page, "applications", "Protected")).toHaveCount(2);
 });
 
 test("the group is relocated back in three clicks, with a report", async ({ page }) => {
@@ -90,6 +90,6 @@ test("a relocation whose target dies is called off", async ({ page }) => {
   await page.getByRole("button", { name: "Fail back: app-1" }).click();
   await expect(row(page, "workloads", "where it was last placed")).toHaveCount(2);
   await confirm(page, "Fail over", "global-replication-group-01");
-  await expect(row(page, "applications", "Cleaning Up")).toHaveCount(2);
+  await expect(row(page, "applications", "Failed over")).toHaveCount(2);
   expect(await placed()).toBe("east east");
 });

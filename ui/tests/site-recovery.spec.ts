@@ -9,6 +9,7 @@ import {
   isUnavailable,
   logIn,
   look,
+  notice,
   press,
   row,
   state,
@@ -96,7 +97,8 @@ test("three clicks fail a group over, past its plan, and yield a report", SMOKE,
   await logIn(page, lab, await lab.user("on-call", "farshore-console-operator"));
   await page.getByRole("button", { name: "Fail over: shop" }).click();
   const plan = page.getByRole("dialog");
-  await expect(plan).toContainText(/Expected downtime.*Data at risk.*None. Cluster west has every write/);
+  await expect(plan).toContainText("Expected downtime");
+  await expect(notice(page, "Data at risk")).toContainText("None. Cluster west has every write");
   await expect(plan).toContainText("Stop VMs shop/web01, then shop/db01 on east");
   await expect(row(page, "workloads", "shop/web01")).toContainText("Start it in wave 1");
   await expect(plan.getByLabel("Force")).toBeDisabled();
@@ -108,9 +110,7 @@ test("three clicks fail a group over, past its plan, and yield a report", SMOKE,
   await expect(page.getByRole("main")).toContainText(
     /Lock.*Lease failover-lock-shop.*released.*Safety check.*No conflict/,
   );
-  await expect(page.getByRole("list", { name: "Steps" })).toContainText(
-    /StoppingOnSource.*PromotingTarget.*StartingOnTarget/,
-  );
+  await expect(page.getByRole("list", { name: "Steps" })).toContainText(/Stopping VMs.*Promoting disks.*Starting VMs/);
   expect([await runningOn("east"), await runningOn("west")]).toEqual(["", expect.stringMatching(BOTH)]);
   await look(page, "failover");
   expect(await lab.run("kubectl -n site-recovery-system logs deployment/site-recovery-backend")).toContain(
@@ -142,7 +142,7 @@ test("the keyboard alone fails it back, and each step has its measured and predi
   await press(page, page.getByRole("dialog").getByRole("button", { name: "Fail back", exact: true }));
   await expect(page.getByRole("heading", { name: "Failback of shop" })).toBeFocused();
   await expect(state(page)).toHaveText("Completed");
-  for (const step of ["StoppingOnSource", "PromotingTarget", "StartingOnTarget"])
+  for (const step of ["Stopping VMs", "Promoting disks", "Starting VMs"])
     await expect(page.getByRole("listitem", { name: `${step}: done` })).toContainText(/\d\ss, predicted \d+\ss/);
   await expect(page.getByRole("main")).toContainText("Predicted from shop-planned-");
   await look(page, "failback");

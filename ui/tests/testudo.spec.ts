@@ -1,5 +1,5 @@
 import { expect } from "@playwright/test";
-import { confirm, figure, go, hasFixes, isReadOnly, logIn, look, row, state, test } from "./browser";
+import { confirm, figure, go, hasFixes, isReadOnly, logIn, look, notice, row, state, test } from "./browser";
 import { apply, Lab, QUICK_PROBES } from "./lab";
 
 const lab = new Lab();
@@ -35,7 +35,7 @@ test("an instance is drilled, and the drill cleaned up", async ({ page }) => {
   await look(page, "drill");
   await page.getByRole("button", { name: "Clean up" }).click();
   await confirm(page, "Clean up");
-  await expect(state(page)).toHaveText("CleanedUp");
+  await expect(state(page)).toHaveText("Cleaned up");
   await go(page, "Instances and drills");
   await expect(row(page, "instances", "shop")).toContainText(/Yes.*ago/);
   await look(page, "testudo");
@@ -48,14 +48,20 @@ test("a read-only user sees it all the same", async ({ page }) => {
   await isReadOnly(page, 4);
 });
 
-test("it is failed over and reprotected", async ({ page }) => {
+test("it is failed over, once for a double click, and reprotected", async ({ page }) => {
   await logIn(page, lab, token);
   await page.getByRole("button", { name: "Fail over: shop" }).click();
   await page.getByRole("checkbox", { name: "Lossless" }).uncheck();
   await expect(page.getByRole("dialog")).toContainText("Stop the application's writers first");
   await page.getByRole("checkbox", { name: "Lossless" }).check();
   await expect(page.getByRole("dialog")).toContainText(/stops the application for about \d+ s.*None on the PVCs/);
-  await confirm(page, "Fail over");
+  await page.keyboard.press("Escape");
+  await page.getByRole("button", { name: "Keep editing" }).click();
+  const sent: string[] = [];
+  page.on("request", (request) => request.url().endsWith("/api/v1/actions") && sent.push(request.method()));
+  await page.getByRole("dialog").getByRole("button", { name: "Fail over", exact: true }).dblclick();
+  await expect(page.getByRole("dialog")).toBeHidden();
+  expect(sent).toEqual(["POST"]);
   await expect(state(page)).toHaveText("Completed");
   await expect(row(page, "workloads", "shop")).toContainText(/Completed\d+\ss\d+\ss/);
   await expect(row(page, "conditions", "Lossless")).toContainText("No write was lost");
@@ -69,7 +75,7 @@ test("it is failed over and reprotected", async ({ page }) => {
   await expect(row(page, "events", "disaster-system/shop").first()).toBeVisible();
   await go(page, "Overview");
   await page.getByRole("button", { name: "Reprotect: shop" }).click();
-  await expect(page.getByRole("dialog")).toContainText("is overwritten");
+  await expect(page.getByRole("dialog")).toContainText(/overwrit[^.]*east|east[^.]*overwrit/);
   await confirm(page, "Reprotect", "shop");
   await expect(state(page)).toHaveText("Completed");
 });
@@ -84,9 +90,8 @@ test("the loss of its site is told to a user who may not read Clusters, and the 
   await page.getByText("Cluster west is unreachable").first().waitFor({ timeout: 180_000 });
   figure("from the loss of a site to the alarm", `${((Date.now() - died) / 1000).toFixed(1)} s`);
   await page.getByRole("button", { name: "Fail over: shop" }).click();
-  await expect(page.getByLabel("Force")).toBeChecked();
-  await expect(page.getByRole("checkbox", { name: "Lossless" })).not.toBeChecked();
-  await expect(page.getByRole("dialog")).toContainText("all writes after");
+  await expect(notice(page, "Data at risk")).toContainText(/writes after/);
+  await expect(page.getByRole("radio", { name: "Unplanned" })).toBeChecked();
   await look(page, "testudo-plan");
   await confirm(page, "Fail over", "shop");
   await expect(state(page)).toHaveText("Completed");

@@ -30,7 +30,7 @@ const SILENCE = 25_000;
 const RETRY = 2000;
 
 // biome-ignore format: a list
-const EMPTY: Board = { pairs: [], zones: [], vms: [], groups: [], instances: [], applications: [], globalGroups: [], operations: [], components: [], events: [], gaps: [], plans: [], runs: [], planGaps: [], outages: [] };
+const EMPTY: Board = { pairs: [], zones: [], vms: [], groups: [], instances: [], applications: [], globalGroups: [], operations: [], components: [], events: [], findings: [], gaps: [], plans: [], runs: [], planGaps: [], outages: [], offers: [], returns: [] };
 
 let live: Live = { engines: [] };
 let skew = 0;
@@ -109,6 +109,9 @@ function subscribe(listener: () => void) {
 export const useLive = () => useSyncExternalStore(subscribe, () => live);
 
 export const useBoard = () => useLive().board ?? EMPTY;
+
+/** What can be done to the row with this id. The first is what you most likely want. */
+export const useOffers = (id: string) => useBoard().offers.find((row) => row.id === id)?.offers ?? [];
 
 /** What this page cannot show. What is missing of recovery plans concerns only their own pages. */
 export function useGaps() {

@@ -132,6 +132,10 @@ export interface DialogProps {
   isWide?: boolean;
   /** Why it would be refused. They stay in sight beside the button, and disable it unless the consent is given. */
   blockers?: Blocker[];
+  /** Whether the blockers only leave a part of the request out. They then do not disable the button. */
+  isPartial?: boolean;
+  /** Buttons for what helps against them. */
+  remedies?: ReactNode;
   /** The data at risk. It stays in sight beside the button. */
   risk?: ReactNode;
   /** Overrules the blockers, or the lack of a preview. */
@@ -214,7 +218,7 @@ export function Dialog(props: DialogProps) {
   const wrongField = error instanceof Problem && labelOf(error) ? error : undefined;
   const all = wrongField ? [...blockers, wrongField] : blockers;
   const reasons = all.map((blocker) => (labelOf(blocker) ? `Correct "${labelOf(blocker)}" above.` : blocker.message));
-  const isAllowed = consent ? consent.value : blockers.length === 0;
+  const isAllowed = consent ? consent.value : blockers.length === 0 || props.isPartial;
   const may = isReady && isAllowed && !isPending && (confirm === undefined || typed.trim() === confirm);
   const onEdit = () => {
     guard.onEdit();
@@ -238,8 +242,9 @@ export function Dialog(props: DialogProps) {
         >
           <div className="notices" aria-live="polite">
             {reasons.length > 0 && (
-              <Notice variant="danger" title="This would not complete now">
+              <Notice variant="danger" title={props.isPartial ? "Not included" : "This would not complete now"}>
                 <Sentences of={reasons} />
+                <div className="actions">{props.remedies}</div>
               </Notice>
             )}
             {risk && (

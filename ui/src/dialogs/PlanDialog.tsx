@@ -1,54 +1,88 @@
-// Shows the plan of an operation before it can be started.
+// Shows the preview of an operation before it can be started.
 
 import { Alert, List, ListItem, Spinner, Title } from "@patternfly/react-core";
 import { useQuery } from "@tanstack/react-query";
-import { type ReactNode, useState } from "react";
+import { type ReactNode, useEffect, useState } from "react";
 import { Problem, type Schema } from "../api/client";
 import { byName, Listing } from "../parts/Listing";
 import { Failure, Sentences } from "../parts/Message";
 import { Facts } from "../parts/Screen";
 import { Dialog, type DialogProps } from "./Dialog";
 
-interface Props extends Pick<DialogProps, "title" | "verb" | "children"> {
-  /** What is typed if it can lose data. */
-  name: string;
-  /** All that the plan depends on. */
-  terms: unknown[];
-  plan: (signal: AbortSignal) => Promise<Schema["Plan"]>;
-  submit: (plan: Schema["Plan"] | undefined) => Promise<string>;
-  /** Under the plan. */
-  after?: ReactNode;
-}
+/** Milliseconds after which a preview is late, and you may start without it. */
+const LATE = 2000;
 
-export function PlanDialog({ name, terms, plan: ask, submit, children, after, ...rest }: Props) {
+/** The hub has answered, and would answer the same to the request itself. */
+const isRefusal = (error: Error | null): error is Problem =>
+  error instanceof Problem && error.code >= 400 && error.code < 500;
+
+/** Keeps a preview current. `terms` is all that it depends on. */
+export function usePreview<T extends Schema["Plan"]>(terms: unknown[], ask: (signal: AbortSignal) => Promise<T>) {
   const { data, error, isPending } = useQuery({
     queryKey: ["plan", ...terms],
     queryFn: () => ask(AbortSignal.timeout(20_000)),
     gcTime: 0,
     refetchInterval: (query) => (isRefusal(query.state.error) ? false : 5000),
   });
-  const plan = error ? undefined : data;
-  // Insisting, and a typed name, hold for what was on the screen when they were given.
-  const [insisted, setInsisted] = useState<string>();
-  const key = JSON.stringify([terms, plan?.blockers.length, plan?.workloads.length]);
-  // In a disaster, a plan that is late or missing must not keep a failover out.
-  const isDoubtful = !isRefusal(error) && (!plan || plan.blockers.length > 0);
-  const doubt = isPending ? "Start before the preview is ready" : plan ? "Start anyway" : "Start without a preview";
+  const [key, [late, setLate]] = [JSON.stringify(terms), useState<string>()];
+  useEffect(() => {
+    const timer = setTimeout(() => setLate(key), LATE);
+    return () => clearTimeout(timer);
+  }, [key]);
+  return { plan: error ? undefined : data, error, isPending, isLate: isPending && late === key, key };
+}
+
+interface Props extends Pick<DialogProps, "title" | "verb" | "children"> {
+  /** What is typed if it can lose data. */
+  name: string;
+  submit: (plan: Schema["Plan"] | undefined) => Promise<string>;
+  /** Under the preview. */
+  after?: ReactNode;
+}
+
+interface PlanDialogProps extends Props {
+  /** All that the preview depends on. */
+  terms: unknown[];
+  plan: (signal: AbortSignal) => Promise<Schema["Plan"]>;
+}
+
+export function PlanDialog({ terms, plan, ...rest }: PlanDialogProps) {
+  return <PreviewDialog {...rest} preview={usePreview(terms, plan)} />;
+}
+
+/** These blockers are forecasts. The hub would refuse a request that has any other. */
+const OVERRULABLE: Schema["BlockerKind"][] = ["wouldFail", "unavailable"];
+
+interface PreviewDialogProps extends Props, Pick<DialogProps, "remedies"> {
+  preview: ReturnType<typeof usePreview<Schema["Plan"]>>;
+}
+
+export function PreviewDialog({ name, preview, submit, children, after, ...rest }: PreviewDialogProps) {
+  const { plan, error, isPending, isLate } = preview;
+  const blockers = isRefusal(error) ? [error] : (plan?.problems ?? []);
+  // A consent, and a typed name, hold for what was on the screen when they were given.
+  const key = JSON.stringify([preview.key, plan?.title, blockers.length, plan?.workloads.length]);
+  const [consented, setConsented] = useState<string>();
+  // In a disaster, a preview that is late or missing must not keep a failover out.
+  const needsConsent = plan
+    ? blockers.length > 0 && plan.problems.every(({ kind }) => OVERRULABLE.includes(kind))
+    : isLate || (!!error && !isRefusal(error));
+  const consent = {
+    label: plan ? "Start anyway" : isPending ? "Start before the preview is ready" : "Start without a preview",
+    value: consented === key,
+    onChange: (given: boolean) => setConsented(given ? key : undefined),
+  };
   return (
     <Dialog
       {...rest}
       isWide
       terms={key}
       submit={() => submit(plan)}
-      isReady={!isRefusal(error) && (!isDoubtful || insisted === key)}
-      confirm={plan?.destructive || (isDoubtful && insisted === key) ? name : undefined}
-      blockers={plan?.blockers.map((message) => ({ message }))}
-      risk={!!plan?.dataAtRisk.length && <Sentences of={plan.dataAtRisk} />}
-      consent={
-        isDoubtful
-          ? { label: doubt, value: insisted === key, onChange: (ticked) => setInsisted(ticked ? key : undefined) }
-          : undefined
-      }
+      isReady={!!plan || needsConsent}
+      confirm={(needsConsent ? consent.value : plan?.destructive && blockers.length === 0) ? name : undefined}
+      blockers={blockers}
+      risk={plan && plan.dataAtRisk.length > 0 && <Sentences of={plan.dataAtRisk.map(withoutLabel)} />}
+      consent={needsConsent ? consent : undefined}
     >
       {children}
       <div className="plan" aria-live="polite" aria-busy={isPending}>
@@ -57,7 +91,7 @@ export function PlanDialog({ name, terms, plan: ask, submit, children, after, ..
             <Spinner size="md" aria-label="Checking" /> Checking. This takes a few seconds if a site is unreachable.
           </p>
         )}
-        <Failure error={error} />
+        {!isRefusal(error) && <Failure error={error} />}
         {plan && <Plan plan={plan} />}
       </div>
       {after}
@@ -65,32 +99,28 @@ export function PlanDialog({ name, terms, plan: ask, submit, children, after, ..
   );
 }
 
-/** The hub has answered, and would answer the same to the request itself. */
-const isRefusal = (error: Error | null) => error instanceof Problem && error.code >= 400 && error.code < 500;
-
 /** Only for text whose label was removed. Other lines may begin with a name. */
 const capitalized = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
 
+const withoutLabel = (risk: string) => risk.replace(/^Data at risk: (.*)/s, (_, rest) => capitalized(rest));
+
 function Plan({ plan }: { plan: Schema["Plan"] }) {
-  const risks = plan.dataAtRisk.map((text) => text.replace(/^Data at risk: (.*)/s, (_, rest) => capitalized(rest)));
+  const cautions = [...plan.cautions, ...plan.dependents];
   return (
     <>
-      {plan.blockers.length > 0 && (
-        <Alert isInline variant="danger" component="h2" title="This would not complete now">
-          <Sentences of={plan.blockers} />
-        </Alert>
-      )}
-      {plan.cautions.length > 0 && (
+      {cautions.length > 0 && (
         <Alert isInline variant="warning" component="h2" title="Before you continue">
-          <Sentences of={plan.cautions} />
+          <Sentences of={cautions} />
         </Alert>
       )}
-      <Facts
-        of={{
-          "Expected downtime": plan.downtime && <Sentences of={[capitalized(plan.downtime)]} />,
-          "Data at risk": risks.length ? <Sentences of={risks} /> : null,
-        }}
-      />
+      {(plan.downtime || plan.next) && (
+        <Facts
+          of={{
+            "Expected downtime": plan.downtime && <Sentences of={[capitalized(plan.downtime)]} />,
+            Afterwards: plan.next && <Sentences of={[plan.next.purpose]} />,
+          }}
+        />
+      )}
       {plan.steps.length > 0 && (
         <div>
           <Title headingLevel="h2" size="md">

@@ -114,6 +114,9 @@ function SiteFailover({ cluster }: { cluster: string }) {
       terms={JSON.stringify(recoveries)}
       isReady={chosen.length > 0}
       submit={submit}
+      blockers={blocked.map(({ name, plan }) => ({ message: `${name}: ${plan?.blockers[0]}` }))}
+      isPartial
+      risk={chosen.length > 0 && chosen.map((one) => <DataAtRisk key={one.id} of={one} />)}
     >
       <div className="plan" aria-busy={isPending}>
         {isPending && (
@@ -127,16 +130,6 @@ function SiteFailover({ cluster }: { cluster: string }) {
             <Sentences of={plan.cautions} />
           </Alert>
         )}
-        {blocked.length > 0 && (
-          <Alert
-            isInline
-            isPlain
-            role="alert"
-            variant="danger"
-            component="p"
-            title={`Left out, because it would not complete now: ${few(blocked.map(({ name }) => name))}`}
-          />
-        )}
         {plan && (
           <div>
             <Listing
@@ -148,7 +141,7 @@ function SiteFailover({ cluster }: { cluster: string }) {
               columns={{
                 "Fail over": choose,
                 To: (one) => <span className="unbroken">{one.targetCluster}</span>,
-                "Data at risk, and steps": (one) => <Effect of={one} />,
+                Steps: (one) => <Effect of={one} />,
               }}
             />
           </div>
@@ -159,38 +152,33 @@ function SiteFailover({ cluster }: { cluster: string }) {
   );
 }
 
-function Effect({ of: { plan, workloads, name } }: { of: Planned }) {
-  const own = subjects(useBoard()).find((subject) => subject.id === workloads[0]);
-  const lastKnown = own && workloads.length === 1 && (
+function DataAtRisk({ of: { plan, workloads, name } }: { of: Planned }) {
+  const board = useBoard();
+  if (plan?.dataAtRisk.length) return <Sentences of={plan.dataAtRisk.map((risk) => `${name}: ${risk}`)} />;
+  const own = workloads.length === 1 && subjects(board).find((subject) => subject.id === workloads[0]);
+  return (
     <p>
-      Data at risk: <Exposure of={own} />
+      {name}: {own ? <Exposure of={own} /> : "Unknown"}
     </p>
   );
-  if (!plan) {
-    return (
-      <>
-        <p>Not checked in time. The operator checks it when it starts.</p>
-        {lastKnown}
-      </>
-    );
-  }
+}
+
+function Effect({ of: { plan, name } }: { of: Planned }) {
+  if (!plan) return <p>Not checked in time. The operator checks it when it starts.</p>;
   if (plan.blockers.length > 0) return <Sentences of={plan.blockers} />;
   return (
-    <>
-      {plan.dataAtRisk.length > 0 ? <Sentences of={plan.dataAtRisk} /> : lastKnown}
-      <details>
-        <summary>
-          {plan.steps.length > 0 ? count(plan.steps.length, "step") : "Steps unknown"}
-          {plan.cautions.length > 0 && `, ${count(plan.cautions.length, "warning")}`}
-          <span className="pf-v6-screen-reader"> for {name}</span>
-        </summary>
-        <Sentences of={[...plan.cautions, ...(plan.downtime ? [`Expected downtime: ${plan.downtime}`] : [])]} />
-        <ol className="pf-v6-c-list">
-          {[...new Set(plan.steps)].map((step) => (
-            <li key={step}>{step}</li>
-          ))}
-        </ol>
-      </details>
-    </>
+    <details>
+      <summary>
+        {plan.steps.length > 0 ? count(plan.steps.length, "step") : "Steps unknown"}
+        {plan.cautions.length > 0 && `, ${count(plan.cautions.length, "warning")}`}
+        <span className="pf-v6-screen-reader"> for {name}</span>
+      </summary>
+      <Sentences of={[...plan.cautions, ...(plan.downtime ? [`Expected downtime: ${plan.downtime}`] : [])]} />
+      <ol className="pf-v6-c-list">
+        {[...new Set(plan.steps)].map((step) => (
+          <li key={step}>{step}</li>
+        ))}
+      </ol>
+    </details>
   );
 }

@@ -5,7 +5,6 @@ import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
 import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
-import { ofResolution } from "../obstacles";
 import { Choice } from "../parts/Field";
 import { byId, Listing } from "../parts/Listing";
 import { Failure, Sentences } from "../parts/Message";
@@ -18,22 +17,7 @@ type Split = Schema["Group"] | Schema["Vm"];
 const setState = (zone: string, group: string, desiredState: Schema["DesiredState"]) =>
   answer(api.PUT("/zones/{zone}/groups/{group}/state", { params: { path: { zone, group } }, body: { desiredState } }));
 
-export function ResolveButton({ subject, isSmall, text }: { subject: Split; isSmall?: boolean; text?: string }) {
-  return (
-    <Opener
-      isSmall={isSmall}
-      variant="primary"
-      needs={["resolve", subject.namespace]}
-      unavailable={ofResolution(useBoard(), subject)}
-      dialog={<Resolve subject={subject} />}
-      aria-label={text ? undefined : `Resolve: ${subject.name}`}
-    >
-      {text ?? "Resolve"}
-    </Opener>
-  );
-}
-
-function Resolve({ subject }: { subject: Split }) {
+export function Resolve({ subject }: { subject: Split }) {
   const vms = splitVms(useBoard(), subject);
   const { zone, activeCluster: primary, standbyCluster: standby } = subject;
   const group = "members" in subject ? subject.name : subject.group;
@@ -81,11 +65,11 @@ function Resolve({ subject }: { subject: Split }) {
       terms={JSON.stringify([keep, vms.map(byId)])}
       isReady={!!keep && vms.length > 0 && !isPending}
       submit={submit}
+      risk={keep && `${describe(keep)} You cannot undo that.${stops ? " The VMs are stopped." : ""}`}
     >
       <p>
-        Both clusters wrote while they were disconnected, and replication has stopped.{" "}
-        <strong>What the other side wrote is discarded, and you cannot undo that.</strong> To save it, snapshot that
-        side's PVCs first.
+        Both clusters wrote while they were disconnected, and replication has stopped. To save what the other side
+        wrote, snapshot its PVCs first.
       </p>
       <div className="plan" aria-busy={isPending}>
         {isPending ? (

@@ -3,7 +3,6 @@
 import { Alert, Spinner, Title } from "@patternfly/react-core";
 import { skipToken, useQuery } from "@tanstack/react-query";
 import { type ReactNode, useState } from "react";
-import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
 import { Choice, Field, Tick } from "../parts/Field";
 import { Failure, Message, Sentences } from "../parts/Message";
@@ -25,19 +24,25 @@ const MODES: Record<Schema["Mode"], [string, string, string]> = {
   Restore: ["Restore on", "Stops the workloads, and discards their writes after the points.", "Restore"],
 };
 
-export const label = ({ mode, targetCluster }: Schema["RunChoice"]) => `${MODES[mode][0]} ${targetCluster}`;
+type RunChoice = Schema["RunChoice"];
 
+export function label({ mode, targetCluster, finishes }: RunChoice) {
+  const words = `${MODES[mode][0]} ${targetCluster}`;
+  return finishes ? `Finish the ${words.charAt(0).toLowerCase()}${words.slice(1)}` : words;
+}
+
+const effect = ({ mode, finishes }: RunChoice) =>
+  finishes ? "The workloads are there already. Runs the other steps, such as DNS." : MODES[mode][1];
+
+export const requestFor = ({ mode, targetCluster }: RunChoice) => ({ mode, targetCluster });
+
+/** Any type of run. It begins with a test, which changes nothing; the plan's own offer is the button beside it. */
 export function StartRunButton({ plan, isSmall }: { plan: Plan; isSmall?: boolean }) {
-  const sites = useBoard().pairs.flatMap((pair) => pair.sites);
-  const lost = sites.filter((site) => site.verdict.health === "critical").map((site) => site.name);
-  const isSiteLost = lost.includes(plan.primaryCluster) || lost.includes(plan.recoveryCluster);
-  const urgent = plan.choices.find((c) => isSiteLost && c.mode === "Unplanned" && !lost.includes(c.targetCluster));
-  const first = urgent ?? plan.choices.find((choice) => choice.mode === "Test") ?? plan.choices[0];
+  const first = plan.choices.find((choice) => choice.mode === "Test") ?? plan.choices[0];
   if (!first) return null;
   return (
     <Opener
       isSmall={isSmall}
-      variant={urgent || !isSmall ? "primary" : "secondary"}
       needs={["startRun", plan.namespace]}
       dialog={<StartRun plan={plan} first={first} />}
       aria-label={`Start a run: ${plan.name}`}
@@ -50,12 +55,12 @@ export function StartRunButton({ plan, isSmall }: { plan: Plan; isSmall?: boolea
 function StartRun({ plan, first }: { plan: Plan; first: Schema["RunChoice"] }) {
   const [choice, choose] = useState(first);
   return (
-    <RunDialog plan={plan} mode={choice.mode} asked={choice}>
+    <RunDialog plan={plan} mode={choice.mode} asked={requestFor(choice)}>
       <Choice
         label="Type"
         value={label(choice)}
         onChange={(picked) => choose(plan.choices.find((other) => label(other) === picked) ?? choice)}
-        options={Object.fromEntries(plan.choices.map((other) => [label(other), [label(other), MODES[other.mode][1]]]))}
+        options={Object.fromEntries(plan.choices.map((other) => [label(other), [label(other), effect(other)]]))}
       />
     </RunDialog>
   );
@@ -93,7 +98,8 @@ function PointRun({ plan }: { plan: Plan }) {
       <Field
         label="Before"
         placeholder="2h ago, or 2026-03-01 09:30 UTC"
-        help={error?.message ?? `Each workload starts from its newest recovery point before ${time}.`}
+        problem={error?.message}
+        help={`Each workload starts from its newest recovery point before ${time}.`}
         value={typed}
         onChange={setTyped}
       />
@@ -147,6 +153,8 @@ function RunDialog({ plan, mode, asked: chosen, children }: RunDialogProps) {
       isReady={canStart}
       confirm={canStart && dryRun.destructive ? plan.name : undefined}
       submit={start}
+      blockers={dryRun?.blockers.map((message) => ({ message }))}
+      risk={dryRun && <DataAtRisk of={dryRun} />}
     >
       {children}
       {mayForce && (
@@ -182,7 +190,7 @@ function Part({ title, children }: { title: string; children: ReactNode }) {
   );
 }
 
-function DryRun({ of }: { of: Schema["DryRun"] }) {
+function DataAtRisk({ of }: { of: Schema["DryRun"] }) {
   const risks = of.dataAtRisk.map(({ step, seconds, message }) => (
     <p key={step}>
       <strong>{step}:</strong> {seconds !== null && `Up to ${duration(seconds)}. `}
@@ -190,13 +198,12 @@ function DryRun({ of }: { of: Schema["DryRun"] }) {
     </p>
   ));
   const without = of.mode === "Unplanned" ? "No workload would move, or none could be read" : "None";
+  return risks.length ? risks : of.destructive && of.mode !== "Unplanned" ? "See the checks" : without;
+}
+
+function DryRun({ of }: { of: Schema["DryRun"] }) {
   return (
     <>
-      {of.blockers.length > 0 && (
-        <Alert isInline role="alert" variant="danger" component="h2" title="This run cannot start now">
-          <Sentences of={of.blockers} />
-        </Alert>
-      )}
       {of.cautions.length > 0 && (
         <Alert isInline role="alert" variant="warning" component="h2" title="Before you continue">
           <Sentences of={of.cautions} />
@@ -205,7 +212,6 @@ function DryRun({ of }: { of: Schema["DryRun"] }) {
       <Facts
         of={{
           "Predicted time": <Prediction of={of.prediction} />,
-          "Data at risk": risks.length ? risks : of.destructive && of.mode !== "Unplanned" ? "See the checks" : without,
           "Critical path": of.prediction.criticalPath?.join(" → "),
           Checks: of.checks.length ? null : "All pass",
         }}

@@ -88,7 +88,7 @@ function Timeline({ steps }: { steps: Schema["Step"][] }) {
           key={index}
           variant={VARIANTS[step.state]}
           isCurrent={step.state === "running"}
-          aria-label={`${step.name}: ${step.state}`}
+          aria-label={`${step.title}: ${step.state}`}
           description={
             <>
               <Times of={step} />
@@ -96,7 +96,7 @@ function Timeline({ steps }: { steps: Schema["Step"][] }) {
             </>
           }
         >
-          {step.name}
+          {step.title}
         </ProgressStep>
       ))}
     </ProgressStepper>

@@ -9,7 +9,8 @@ import { OperationList } from "../tables/OperationList";
 import { Named } from "../tables/Subjects";
 
 export function Operations() {
-  const { operations } = useBoard();
+  const board = useBoard();
+  const operations = [...board.runs, ...board.operations];
   return (
     <Screen title="Operations" about="Operations continue when you close this page.">
       <Section title="Running">
@@ -23,7 +24,7 @@ export function Operations() {
 }
 
 export function Tests() {
-  const { operations, groups, instances, applications } = useBoard();
+  const { operations, runs, groups, instances, applications } = useBoard();
   const age = ({ lastTest }: Schema["Subject"]) => (lastTest?.passed ? Date.parse(lastTest.time) : 0);
   return (
     <Screen
@@ -31,7 +32,10 @@ export function Tests() {
       about="Test workloads start on the standby site while production keeps running. Testudo calls them drills."
     >
       <Section title="Tests and drills">
-        <OperationList of="tests" rows={operations.filter((row) => row.sort === "test")} />
+        <OperationList
+          of="tests"
+          rows={[...runs.filter((run) => run.mode === "Test"), ...operations.filter((row) => row.sort === "test")]}
+        />
       </Section>
       <Section title="Least recently tested">
         <Listing

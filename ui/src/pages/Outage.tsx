@@ -4,16 +4,17 @@ import { Alert, Progress } from "@patternfly/react-core";
 import { Link, useLocation, useParams } from "react-router";
 import { useBoard } from "../api/board";
 import type { Schema } from "../api/client";
-import { useRun } from "../api/details";
-import { Approvals } from "../dialogs/Approvals";
 import { describe, type Refusals } from "../dialogs/SiteFailover";
 import { byId, Listing } from "../parts/Listing";
-import { Screen } from "../parts/Screen";
+import { Sentences } from "../parts/Message";
+import { Screen, Section } from "../parts/Screen";
 import { Verdict } from "../parts/Verdict";
 import { pageOfOperation, subjects, worstFirst } from "../subjects";
+import { Return } from "../tables/Return";
+import { Subjects } from "../tables/Subjects";
 import { count, few } from "../units";
 
-type Row = Omit<Schema["OutageFailover"], "record"> & { record?: string };
+type Row = Omit<Schema["OutageFailover"], "record" | "dataLost"> & { record?: string; dataLost?: string[] };
 
 /** What is still active on the cluster, and has no failover. Only the tab that sent a request knows why it was refused. */
 function notStarted({ recoveries, failovers }: Schema["Outage"], refusals: Refusals): Row[] {
@@ -31,15 +32,11 @@ function notStarted({ recoveries, failovers }: Schema["Outage"], refusals: Refus
 
 const UNKNOWN = "It was not requested, or was refused. The button in the banner checks it again.";
 
-function ApprovalsOf({ row }: { row: Schema["Run"] }) {
-  const { data: run } = useRun(row.namespace, row.name, row.version);
-  return run && <Approvals run={run} />;
-}
-
 export function OutagePage() {
   const [board, { cluster }] = [useBoard(), useParams()];
   const refusals: Refusals = useLocation().state ?? {};
   const outage = board.outages.find(({ id }) => id === cluster);
+  const way = board.returns.find(({ id }) => id === cluster);
   const title = `Failover of cluster ${cluster}`;
   if (!outage)
     return (
@@ -48,13 +45,20 @@ export function OutagePage() {
           No engine reports this cluster as unreachable now. Its failovers are under{" "}
           <Link to="/operations">Operations</Link>.
         </p>
+        {way && <Return site={way} />}
       </Screen>
     );
   const rows: Row[] = [...outage.failovers, ...notStarted(outage, refusals)];
-  const failed = rows.filter(({ verdict }) => verdict.health === "critical" || /Failed|Aborted/.test(verdict.state));
-  const active = new Map(subjects(board).map((subject) => [subject.id, subject.activeCluster]));
+  const ended = new Set([...board.runs, ...board.operations].filter((row) => row.ended).map(byId));
+  const failed = rows.filter(
+    ({ verdict: { health }, record = "" }) => health === "critical" || (health === "warning" && ended.has(record)),
+  );
+  const all = subjects(board);
+  const active = new Map(all.map((subject) => [subject.id, subject.activeCluster]));
   const workloads = [...new Set(rows.flatMap((row) => row.workloads))];
   const [moved, total] = [workloads.filter((id) => (active.get(id) ?? cluster) !== cluster).length, workloads.length];
+  const stuck = new Set(failed.flatMap((row) => row.workloads));
+  const left = all.filter(({ id, activeCluster }) => stuck.has(id) && activeCluster === cluster);
   return (
     <Screen title={title} about="The failovers continue when you close this page. The banner links back to it.">
       <div role="status" className="section">
@@ -74,11 +78,6 @@ export function OutagePage() {
           valueText={`${moved} of ${total}`}
         />
       </div>
-      {board.runs
-        .filter((run) => !run.ended && rows.some(({ record }) => record === run.id))
-        .map((run) => (
-          <ApprovalsOf key={run.id} row={run} />
-        ))}
       <div>
         <Listing
           of="failovers"
@@ -100,9 +99,16 @@ export function OutagePage() {
             ),
             To: (row) => row.targetCluster,
             State: ({ verdict }) => <Verdict verdict={verdict} />,
+            "Data lost": ({ dataLost = [] }) => (dataLost.length > 0 ? <Sentences of={dataLost} /> : null),
           }}
         />
       </div>
+      {left.length > 0 && (
+        <Section title={`Still on ${cluster}`}>
+          <Subjects of="workloads that are left" perPage={10} rows={left} />
+        </Section>
+      )}
+      {way && <Return site={way} />}
     </Screen>
   );
 }

@@ -9,6 +9,8 @@ import { Screen, Section } from "../parts/Screen";
 import { SiteMap } from "../parts/SiteMap";
 import { subjects } from "../subjects";
 import { OperationList } from "../tables/OperationList";
+import { PlanList } from "../tables/PlanList";
+import { Return } from "../tables/Return";
 import { RunList } from "../tables/RunList";
 import { Subjects } from "../tables/Subjects";
 
@@ -64,6 +66,11 @@ export function Overview() {
   };
   return (
     <Screen title="Overview">
+      {board.returns
+        .filter((site) => site.reachable)
+        .map((site) => (
+          <Return key={site.id} site={site} />
+        ))}
       {all.length + board.pairs.length > 0 && (
         <div className="section">
           <fieldset className="tiles" aria-label="Show only">
@@ -77,8 +84,18 @@ export function Overview() {
           )}
         </div>
       )}
+      {!only && runs.length > 0 && (
+        <Section title="Running recovery plans">
+          <RunList rows={runs} />
+        </Section>
+      )}
+      {!only && board.plans.length > 0 && (
+        <Section title="Recovery plans">
+          <PlanList rows={board.plans} perPage={3} />
+        </Section>
+      )}
       {(shown.length > 0 || !listsVms) && (
-        <div>
+        <Section title="Workloads">
           <Subjects
             of={only ? `workloads that are “${TILES[only][0]}”` : "protected workloads"}
             perPage={10}
@@ -86,14 +103,9 @@ export function Overview() {
             more={{ "Last tested": (row) => <LastTest of={row} brief /> }}
             hint={!only && "VM groups, Testudo instances and Ramen applications appear here, worst first."}
           />
-        </div>
-      )}
-      {listsVms && <UnprotectedVms rows={unprotected.vms} />}
-      {runs.length > 0 && (
-        <Section title="Running recovery plans">
-          <RunList rows={runs} />
         </Section>
       )}
+      {listsVms && <UnprotectedVms rows={unprotected.vms} />}
       {board.pairs.length > 0 && (
         <Section title="Sites">
           <SiteMap pairs={board.pairs} subjects={all} />

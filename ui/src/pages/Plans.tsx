@@ -4,25 +4,26 @@ import { Spinner } from "@patternfly/react-core";
 import { Fragment, useState } from "react";
 import { useBoard, useLive } from "../api/board";
 import type { Schema } from "../api/client";
+import { Offers } from "../dialogs/ActionButton";
 import { Opener } from "../dialogs/Dialog";
 import { DeletePlan } from "../dialogs/Removal";
-import { label, PointRunButton, StartRunButton } from "../dialogs/StartRun";
+import { label, PointRunButton, requestFor, StartRunButton } from "../dialogs/StartRun";
 import { ApprovalTerms } from "../parts/Approval";
 import { Select } from "../parts/Field";
 import { Graph } from "../parts/Graph";
 import { LinkButton } from "../parts/LinkButton";
-import { byId, Listing } from "../parts/Listing";
 import { Failure } from "../parts/Message";
-import { Prediction, predicted } from "../parts/Prediction";
+import { Prediction } from "../parts/Prediction";
 import { Facts, Missing, Screen, Section, useNamed } from "../parts/Screen";
 import { Ago } from "../parts/Time";
 import { State, Verdict } from "../parts/Verdict";
-import { nameOf, worstFirst } from "../subjects";
+import { nameOf } from "../subjects";
 import { Checks, RESULTS } from "../tables/Checks";
+import { PlanList } from "../tables/PlanList";
 import { RunList } from "../tables/RunList";
 import { RunSteps, useDryRun } from "../tables/RunSteps";
 import { Named } from "../tables/Subjects";
-import { count, moment } from "../units";
+import { moment } from "../units";
 
 export function Plans() {
   const { plans, runs } = useBoard();
@@ -34,39 +35,13 @@ export function Plans() {
       actions={isInstalled && <LinkButton to="/plans/new">Create a plan</LinkButton>}
     >
       <div>
-        <Listing
-          of="plans"
+        <PlanList
+          rows={plans}
           hint={
             isInstalled
               ? "Use the button above to create one from what is protected."
               : "Install the chart plan-operator on the hub."
           }
-          rows={worstFirst(plans)}
-          id={byId}
-          text={(plan) => [plan.verdict.state, plan.verification.state]}
-          columns={{
-            Name: (plan) => (
-              <>
-                <Named id={plan.id} />
-                <div className="subtle">
-                  {count(plan.steps.length, "step")}
-                  <br />
-                  {plan.namespace}
-                </div>
-              </>
-            ),
-            Readiness: (plan) => <Verdict verdict={plan.verdict} brief />,
-            "Last verified": (plan) => (
-              <>
-                <State verdict={plan.verification} />
-                <div className="subtle">
-                  <Ago time={plan.lastVerified?.time ?? null} otherwise="" />
-                </div>
-              </>
-            ),
-            "Predicted time": (plan) => predicted(plan.prediction),
-            Action: (plan) => <StartRunButton plan={plan} isSmall />,
-          }}
         />
       </div>
       {runs.length > 0 && (
@@ -86,6 +61,7 @@ export function PlanPage() {
   const running = runs.filter((run) => !run.ended);
   const actions = (
     <>
+      <Offers of={plan} />
       <StartRunButton plan={plan} />
       <PointRunButton plan={plan} />
       <LinkButton variant="secondary" to={`/plans/${plan.namespace}/${plan.name}/edit`}>
@@ -156,7 +132,7 @@ function Preview({ of: plan }: { of: Schema["RecoveryPlan"] }) {
 }
 
 function PreviewSteps({ plan, choice }: { plan: Schema["RecoveryPlan"]; choice: Schema["RunChoice"] }) {
-  const { data, error } = useDryRun(plan, choice);
+  const { data, error } = useDryRun(plan, requestFor(choice));
   if (error) return <Failure error={error} />;
   return data ? <RunSteps of={data.steps} /> : <Spinner size="md" aria-label="Dry run" />;
 }

@@ -1,12 +1,8 @@
-import { Fragment } from "react";
 import { Link } from "react-router";
 import { useBoard } from "../api/board";
 import type { Schema } from "../api/client";
-import { Opener } from "../dialogs/Dialog";
-import { FailoverButton } from "../dialogs/FailoverButton";
-import { RamenAction } from "../dialogs/RamenAction";
+import { Offers } from "../dialogs/ActionButton";
 import { TestButton } from "../dialogs/TestButton";
-import { ofRamenAction } from "../obstacles";
 import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
 import { State } from "../parts/Verdict";
 import { worstFirst } from "../subjects";
@@ -20,12 +16,12 @@ const requested = (row: Schema["Application"]) => (row.action ? `${row.action} t
 const path = (row: Schema["Application"]) => `${row.namespace}/${row.name}`;
 
 export function Ramen() {
-  const { globalGroups, applications } = useBoard();
+  const { globalGroups, applications, operations } = useBoard();
   const step = (row: Schema["Application"]) =>
     row.action && (
       <>
         <Link to={`/operations/${row.id}`}>{requested(row)}</Link>
-        <div className="subtle">{row.progression}</div>
+        <div className="subtle">{operations.find(({ id }) => id === row.id)?.verdict.state}</div>
       </>
     );
   return (
@@ -50,8 +46,7 @@ export function Ramen() {
 
 /** Which members wait for which, and a button that ends the wait. */
 function GlobalGroup({ group }: { group: Schema["GlobalGroup"] }) {
-  const board = useBoard();
-  const { applications } = board;
+  const { applications } = useBoard();
   const refused = applications.filter((row) => row.refusedBy === group.id);
   const box = (camp: Schema["Camp"]) => (
     <div key={camp.wish} className={camp.waiting ? "camp warning" : "camp"}>
@@ -68,31 +63,20 @@ function GlobalGroup({ group }: { group: Schema["GlobalGroup"] }) {
       </div>
       {waiting.length === 0 && <div className="camps">{group.camps.map(box)}</div>}
       {waiting.map((camp) => {
-        const first = applications.find((row) => path(row) === camp.members[0]);
         const others = group.camps.filter((other) => other.wish !== camp.wish);
         return (
-          <Fragment key={camp.wish}>
-            <div className="camps">
-              {box(camp)}
-              <span>
-                {others.length ? "waits for →" : "All members agree, but one is not ready. Its row shows the cause."}
-              </span>
-              {others.map(box)}
-            </div>
-            {first?.action && others.length > 0 && (
-              <div>
-                <Opener
-                  needs={["place", first.namespace]}
-                  unavailable={ofRamenAction(board, first, first.target)}
-                  dialog={<RamenAction application={first} to={first.target} initialAction={first.action} />}
-                >
-                  Request {camp.wish} for all
-                </Opener>
-              </div>
-            )}
-          </Fragment>
+          <div key={camp.wish} className="camps">
+            {box(camp)}
+            <span>
+              {others.length ? "waits for →" : "All members agree, but one is not ready. Its row shows the cause."}
+            </span>
+            {others.map(box)}
+          </div>
         );
       })}
+      <div className="actions">
+        <Offers of={{ id: `globalgroups/${group.id}` }} />
+      </div>
       {refused.length > 0 && (
         <p>Not admitted, because the group runs on the other cluster: {few(refused.map(path))}.</p>
       )}
@@ -111,7 +95,7 @@ export function ApplicationPage() {
       about={`DRPlacementControl in ${application.namespace}`}
       actions={
         <>
-          <FailoverButton subject={application} />
+          <Offers of={application} />
           <TestButton subject={application} />
         </>
       }
@@ -121,7 +105,6 @@ export function ApplicationPage() {
         more={{
           Protects: application.contents,
           "Requested action": requested(application),
-          Step: application.progression,
         }}
       />
       {group && <GlobalGroup group={group} />}

@@ -35,8 +35,8 @@ export function RunPage() {
     );
   // Only the board knows that a status is stale.
   const verdict = row?.verdict.health === "unknown" ? row.verdict : run.verdict;
-  // The alert below has the same message.
-  const isRepeated = run.approvals.length > 0 && verdict.message?.startsWith("Waiting for approval");
+  // The banner has the same message.
+  const isRepeated = run.waitingSteps.length > 0 && verdict.message?.startsWith("Waiting for approval");
   const measured = (seconds: number | null) => (seconds === null ? "Not measured" : duration(seconds));
   return (
     <Screen
@@ -48,7 +48,8 @@ export function RunPage() {
       <div role="status">
         <Verdict verdict={isRepeated ? { ...verdict, message: null } : verdict} />
       </div>
-      <Approvals run={run} />
+      {/* The banner shows those of the runs on the board. */}
+      {!row && <Approvals row={run} />}
       {run.steps.length > 0 && <Steps of={run.steps} mode={run.mode} />}
       <Facts
         of={{

@@ -6,7 +6,7 @@ import { byId, Listing } from "../parts/Listing";
 import { Section } from "../parts/Screen";
 import { Age, Ago } from "../parts/Time";
 import { Verdict } from "../parts/Verdict";
-import { newestFirst } from "../subjects";
+import { nameOf, newestFirst, pageOfOperation } from "../subjects";
 import { between } from "../units";
 import { Named } from "./Subjects";
 
@@ -15,7 +15,11 @@ export function Took({ of }: { of: Pick<Schema["Operation"], "startTime" | "endT
   return of.endTime ? between(of.startTime, of.endTime) : <Age of={of.startTime} />;
 }
 
-export function OperationList({ of, rows, hint }: { of: string; rows: Schema["Operation"][]; hint?: string }) {
+type Row = Schema["Operation"] | Schema["Run"];
+
+const subjectOf = (row: Row) => ("plan" in row ? row.plan : row.subject);
+
+export function OperationList({ of, rows, hint }: { of: string; rows: Row[]; hint?: string }) {
   return (
     <Listing
       of={of}
@@ -23,17 +27,17 @@ export function OperationList({ of, rows, hint }: { of: string; rows: Schema["Op
       perPage={10}
       rows={newestFirst(rows, (row) => row.creationTime)}
       id={byId}
-      text={(row) => [row.title, row.subject, row.verdict.state, row.requestedBy]}
+      text={(row) => [row.title, subjectOf(row), row.verdict.state, row.requestedBy]}
       columns={{
         Operation: (row) => (
           <>
-            <Link to={`/operations/${row.id}`} className="name">
+            <Link to={pageOfOperation(row.id)} className="name">
               {row.title}
             </Link>
             <div className="subtle">{row.name}</div>
           </>
         ),
-        Workload: (row) => <Named id={row.subject} />,
+        Workload: (row) => <Named id={subjectOf(row)} text={"plan" in row ? `Plan ${nameOf(row.plan)}` : undefined} />,
         To: (row) => row.targetCluster,
         State: (row) => <Verdict verdict={row.verdict} brief />,
         Requested: (row) => (
@@ -43,8 +47,8 @@ export function OperationList({ of, rows, hint }: { of: string; rows: Schema["Op
           </>
         ),
         Duration: (row) => <Took of={row} />,
-        ...(rows.some((row) => row.stoppable) && {
-          Action: (row: Schema["Operation"]) => <StopButton operation={row} isSmall />,
+        ...(rows.some((row) => "stoppable" in row && row.stoppable) && {
+          Action: (row: Row) => "stoppable" in row && <StopButton operation={row} isSmall />,
         }),
       }}
     />

@@ -3,12 +3,12 @@
 import type { ReactNode } from "react";
 import { Link } from "react-router";
 import { useBoard } from "../api/board";
-import { FailoverButton } from "../dialogs/FailoverButton";
+import { Offers } from "../dialogs/ActionButton";
 import { LastTest } from "../parts/LastTest";
 import { byId, Listing } from "../parts/Listing";
 import { Facts } from "../parts/Screen";
 import { Exposure, Verdict } from "../parts/Verdict";
-import { ENGINES, isAffected, lostSites, nameOf, pageOf, type Subject, worstFirst } from "../subjects";
+import { ENGINES, nameOf, pageOf, type Subject, worstFirst } from "../subjects";
 
 /** The name of a row, which leads to its page. */
 export function Named({ id, text = nameOf(id) }: { id: string; text?: string }) {
@@ -31,11 +31,11 @@ interface Props<T> {
 }
 
 export function Subjects<T extends Subject>({ rows, more, ...rest }: Props<T>) {
-  const board = useBoard();
+  const lost = useBoard().outages.map(byId);
   // The banner has the cause of a lost site, and the dialog that of a split brain.
-  const isTold = (row: T) =>
-    row.verdict.state === "SplitBrain" ||
-    (row.verdict.state.endsWith(" unreachable") && (lostSites(board, row).length > 0 || isAffected(board, row)));
+  const isTold = ({ verdict, activeCluster, standbyCluster }: T) =>
+    verdict.state === "SplitBrain" ||
+    (verdict.state.endsWith(" unreachable") && lost.some((name) => name === activeCluster || name === standbyCluster));
   const verdictOf = (row: T) => (isTold(row) ? { ...row.verdict, message: null } : row.verdict);
   return (
     <Listing
@@ -59,7 +59,7 @@ export function Subjects<T extends Subject>({ rows, more, ...rest }: Props<T>) {
         "Active on": (row) => row.activeCluster,
         "Data at risk": (row) => <Exposure of={row} />,
         ...more,
-        Action: (row) => <FailoverButton subject={row} isSmall />,
+        Action: (row) => <Offers of={row} isBrief />,
       }}
     />
   );

@@ -10,7 +10,7 @@ use kube::ResourceExt;
 
 use super::objects::{id, id_of, namespace_of};
 use super::plans::ApprovalTerms;
-use super::{Health, HubObjects, Verdict};
+use super::{Health, HubObjects, Verdict, operations};
 use crate::response_types;
 
 response_types! {
@@ -33,6 +33,8 @@ response_types! {
         pub ended: bool,
         /// What you can do to it now.
         pub controls: Vec<RunControl>,
+        /// The steps that can be approved now.
+        pub waiting_steps: Vec<String>,
         /// The user, as the hub has authenticated it.
         pub requested_by: Option<String>,
         pub creation_time: Option<Time>,
@@ -130,20 +132,13 @@ pub fn failed_failback<'a>(objects: &'a HubObjects, last: &Run, site: &str) -> O
 impl Run {
     fn of(run: &RecoveryRun) -> Self {
         let (spec, status) = (&run.spec, run.status.as_ref());
-        let verdict = match run.phase() {
-            None => Health::Busy.is("Pending"),
-            Some(Phase::Running) => Health::Busy.is("Running"),
-            Some(Phase::Aborting) => Health::Busy.is("Aborting"),
-            Some(Phase::Paused) => Health::Warning.is("Paused"),
-            Some(Phase::WaitingForApproval) => Health::Warning.is("Waiting for approval"),
-            Some(Phase::Completed) if run.awaits_failback() => Health::Busy.is("Failing back"),
-            Some(Phase::Completed) if run.has_missed_failback() => {
-                Health::Warning.is("Not failed back")
-            }
-            Some(Phase::Completed) => Health::Ok.is("Completed"),
-            Some(Phase::Aborted) => Health::Warning.is("Aborted"),
-            Some(Phase::Failed) => Health::Critical.is("Failed"),
-        };
+        let mut verdict = operations::verdict(run.outcome());
+        match run.phase() {
+            // It does not continue by itself.
+            Some(Phase::Paused | Phase::WaitingForApproval) => verdict.health = Health::Warning,
+            Some(Phase::Failed) => verdict.health = Health::Critical,
+            _ => {}
+        }
         let title = match spec.mode {
             Mode::Planned => "Planned failover",
             Mode::Unplanned => "Unplanned failover",
@@ -162,13 +157,14 @@ impl Run {
             mode: spec.mode,
             title: title.into(),
             target_cluster: target.or(spec.target_cluster.as_ref()).cloned(),
-            verdict: verdict.because(status.and_then(|s| s.message.clone())),
+            verdict,
             ended: run.has_ended(),
             controls: match (can_proceed(run), spec.paused) {
                 (false, _) => Vec::new(),
                 (true, false) => vec![RunControl::Pause, RunControl::Abort],
                 (true, true) => vec![RunControl::Resume, RunControl::Abort],
             },
+            waiting_steps: waiting_steps(run).into_iter().map(Into::into).collect(),
             requested_by: spec.requested_by.as_ref().map(|user| user.username.clone()),
             creation_time: run.creation_timestamp(),
             start_time: time(status.and_then(|s| s.start_time.as_ref())),
