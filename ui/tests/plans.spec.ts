@@ -224,7 +224,7 @@ test("after the loss of a site, the role for the night runs the plan, and finish
   await page.getByRole("link", { name: "See the run" }).click();
   await expect(state(page)).toHaveText("Waiting for approval");
   await expect(step(page, "failover/db")).toContainText("Completed");
-  await expect(step(page, "failover/web")).toContainText("Data lost: The writes after");
+  await expect(step(page, "failover/web")).toContainText("Missing on the target: The writes after");
   await steer(page, "Abort");
   await expect(state(page)).toHaveText("Aborted");
   await expect(step(page, "dns/traffic")).toContainText("Skipped");

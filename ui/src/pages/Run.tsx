@@ -112,7 +112,8 @@ function Steps({ of, mode }: { of: Schema["RunStep"][]; mode: Schema["Mode"] }) 
               {!(step.approval && step.state === "Running") && <Message text={step.message} />}
               {step.dataLoss && step.dataLoss.seconds !== 0 && (
                 <div>
-                  {mode === "Test" ? "Not in the copy" : "Data lost"}: <Message text={step.dataLoss.message} />
+                  {mode === "Test" ? "Not in the copy" : "Missing on the target"}:{" "}
+                  <Message text={step.dataLoss.message} />
                 </div>
               )}
             </>
