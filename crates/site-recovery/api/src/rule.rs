@@ -77,6 +77,11 @@ pub struct Rule {
     pub max_concurrent_restarts: Option<i32>,
     /// The `spec.copyDependencies` of the ProtectionRequests that the rule creates.
     pub copy_dependencies: Option<bool>,
+    /// Label selectors, in the order in which their VMs start. A member gets the position of the first one that it matches as
+    /// its `startOrder`, and starts last if it matches none. Without this field, the rule leaves each `startOrder` to you.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 99), inner(length(max = 4096)))]
+    pub start_order: Vec<String>,
 }
 
 farshore_common::string_enum! {
@@ -143,6 +148,9 @@ pub struct RuleStatus {
     pub waiting: i64,
     /// Those that the rule cannot protect, or leaves out.
     pub refused: i64,
+    /// Those of the refused VMs that you have unprotected. The group is complete without them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unprotected: Option<i64>,
     /// The VMs that have matched, and no longer do. They stay protected.
     pub unmatched: i64,
     /// The first refused VMs, each with its cause.

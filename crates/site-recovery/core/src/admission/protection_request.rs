@@ -233,29 +233,48 @@ fn leaves_group(old: &ProtectionRequest, facts: &Facts) -> Result<Option<String>
         return Ok(None);
     }
     let groups = known_all(&facts.groups, &beside(&old.metadata, "ProtectionGroups"))?;
-    let keeps_it = |group: &&ProtectionGroup| {
-        !group.is_leaving() && group.spec.rule.is_none() && contains(group, old)
-    };
-    let Some(group) = groups.iter().find(keeps_it) else {
+    let Some(group) = keeping_group(old, groups) else {
         return Ok(None);
     };
     let (request, namespace) = (name(&old.metadata), namespace(&old.metadata));
-    let (vm, group_name) = (old.vm(), name(&group.metadata));
+    let Some(message) = membership_refusal(old, group) else {
+        return Ok(Some(format!(
+            "ProtectionGroup {} still lists this request: recreate it, or remove it from the group",
+            name(&group.metadata)
+        )));
+    };
+    Err(Denial::forbidden("", message).help(format!(
+        "To recreate the request in its group, annotate it first. Run: kubectl -n {namespace} annotate pr {request} {BREAK_GLASS}=true"
+    )))
+}
+
+/// The group that would still list the request after its deletion.
+pub fn keeping_group<'a>(
+    request: &ProtectionRequest,
+    groups: &'a [ProtectionGroup],
+) -> Option<&'a ProtectionGroup> {
+    let keeps_it = |group: &&ProtectionGroup| {
+        !group.is_leaving() && group.spec.rule.is_none() && contains(group, request)
+    };
+    groups.iter().find(keeps_it)
+}
+
+/// Why a request with a [`keeping_group`] cannot be deleted.
+pub fn membership_refusal(old: &ProtectionRequest, group: &ProtectionGroup) -> Option<String> {
     // A request that has failed is corrected by recreating it, and its group cannot fail that VM over in any case.
     if !crate::is_replicated(old) || meta::annotation(&old.metadata, BREAK_GLASS) == "true" {
-        return Ok(Some(format!(
-            "ProtectionGroup {group_name} still lists this request: recreate it, or remove it from the group"
-        )));
+        return None;
     }
+    let (vm, namespace) = (old.vm(), namespace(&old.metadata));
+    let group_name = name(&group.metadata);
     let way = if group.spec.members.len() == 1 {
         format!("Delete the group first. Run: kubectl dr group delete {group_name} -n {namespace}")
     } else {
         format!(
-            "First remove it from spec.members, or delete the group. Run: kubectl dr group remove {group_name} --vm {vm} -n {namespace}"
+            "First remove it from the group, or delete the group. Run: kubectl dr group remove {group_name} --vm {vm} -n {namespace}"
         )
     };
-    let message = format!("VM {vm} is a member of ProtectionGroup {group_name}. {way}");
-    Err(Denial::forbidden("", message).help(format!(
-        "To recreate the request in its group, annotate it first. Run: kubectl -n {namespace} annotate pr {request} {BREAK_GLASS}=true"
-    )))
+    Some(format!(
+        "VM {vm} is a member of ProtectionGroup {group_name}. {way}"
+    ))
 }

@@ -1,5 +1,8 @@
 //! `spec.rule` of a ProtectionGroup. Who may set it is for the chart's admission policy to check, which needs no webhook to be up.
 
+use std::collections::BTreeMap;
+
+use farshore_site_recovery_api::protection_group::GroupMember;
 use farshore_site_recovery_api::rule::Rule;
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
 
@@ -46,7 +49,39 @@ fn check_source(old: &ProtectionGroup, rule: &Rule) -> Result<(), Denial> {
     Ok(())
 }
 
-/// The verdict on both. Without the zone, the reconciler reports a wrong cluster. Only [`emptied`] needs the requests.
+/// Why a member's start order cannot be edited: the rule would set it back. The manager's own writes are not asked about.
+pub fn overruled_order(old: &ProtectionGroup, members: &[GroupMember]) -> Option<String> {
+    let rule = old.spec.rule.as_ref()?;
+    if rule.start_order.is_empty() {
+        return None;
+    }
+    let name = |member: &GroupMember| crate::by_member::title(member);
+    let stored = old.spec.members.iter();
+    let stored = BTreeMap::from_iter(stored.map(|member| (name(member), member.start_order)));
+    let is_moved = |member: &&GroupMember| {
+        (stored.get(&name(member))).is_some_and(|order| *order != member.start_order)
+    };
+    let moved = name(members.iter().find(is_moved)?);
+    Some(format!(
+        "The group's rule sets the start order of {moved}. Change the VM's labels, or the rule's start order"
+    ))
+}
+
+/// The refusal of [`overruled_order`], for an update that leaves the rule its start order.
+pub fn judge_order(asked: &Asked<ProtectionGroup>) -> Verdict {
+    let Change::Update { old, new } = &asked.change else {
+        return Verdict::default();
+    };
+    let is_ordered = (new.spec.rule.as_ref()).is_some_and(|rule| !rule.start_order.is_empty());
+    match overruled_order(old, &new.spec.members) {
+        Some(why) if is_ordered => {
+            super::verdict(Err(Denial::invalid("spec.members", why)), Vec::new())
+        }
+        _ => Verdict::default(),
+    }
+}
+
+/// The verdict on [`changed`] and [`emptied`]. Without the zone, the reconciler reports a wrong cluster. Only [`emptied`] needs the requests.
 pub fn judge(
     asked: &Asked<ProtectionGroup>,
     zone: Option<&ProtectionZone>,

@@ -11,7 +11,7 @@ pub mod machine;
 pub mod pace;
 mod report;
 pub mod request;
-mod selector;
+pub mod selector;
 pub mod settings;
 mod survey;
 #[cfg(test)]
@@ -254,7 +254,7 @@ impl Round<'_> {
             let message = "The rule is paused while the group is stopped, because a VM that joined would be stopped too.";
             return (reasons::GROUP_STOPPED, message.into());
         }
-        decision.steps.extend(self.join());
+        decision.steps.extend(self.set_members());
         if let Some(why) = crate::protection::zone_refusal(&self.seen.zone) {
             return (
                 reasons::ZONE_NOT_VALIDATED,
@@ -289,6 +289,10 @@ impl Round<'_> {
         let window = self.settings.next_window(self.now);
         if let Some(opens) = window {
             decision.requeue = decision.requeue.min(Some(schedule::until(opens, self.now)));
+        }
+        if counts.matched == 0 {
+            let message = "No VM matches this rule. VMs that match later are protected.";
+            return (reasons::COMPLETE, message.into());
         }
         if counts.joining + counts.waiting == 0 {
             return (
@@ -383,8 +387,29 @@ impl Round<'_> {
         })
     }
 
+    /// Adds the VMs that are ready to join, and gives each member its place in the rule's start order.
+    fn set_members(&self) -> Option<Step> {
+        let stored = &self.seen.group.spec.members;
+        let mut members = [stored.clone(), self.joining()].concat();
+        if !self.rule.start_order.is_empty() {
+            let machines = self.seen.machines.get(self.source).and_then(Seen::present);
+            let machines = machines.into_iter().flatten();
+            let labels =
+                BTreeMap::from_iter(machines.map(|machine| (&machine.vm, &machine.labels)));
+            let requests = ByMember::new(&self.seen.requests);
+            let orders = Vec::from_iter(members.iter().map(|member| {
+                let vm = requests.get(member)?.vm();
+                self.settings.start_order(labels.get(&vm)?)
+            }));
+            for (member, order) in members.iter_mut().zip(orders) {
+                member.start_order = order.unwrap_or(member.start_order);
+            }
+        }
+        (members != *stored).then_some(Step::SetMembers(members))
+    }
+
     /// Only a VM that is in order joins, since any other would keep the group from failing over.
-    fn join(&self) -> Option<Step> {
+    fn joining(&self) -> Vec<GroupMember> {
         let is_protected = |request: &ProtectionRequest| {
             Stage::of(request) == Stage::Protected
                 && request
@@ -398,12 +423,10 @@ impl Round<'_> {
         let ready = self
             .begun()
             .filter(|(entry, it)| !entry.is_member && is_protected(it));
-        let new = Vec::from_iter(ready.map(|(_, it)| GroupMember {
+        Vec::from_iter(ready.map(|(_, it)| GroupMember {
             protection_request_ref: it.metadata.name.clone(),
             ..GroupMember::default()
-        }));
-        (!new.is_empty())
-            .then(|| Step::SetMembers([self.seen.group.spec.members.clone(), new].concat()))
+        }))
     }
 
     fn requests(&self, room: usize, may_restart: bool) -> Vec<Step> {

@@ -45,6 +45,9 @@ fn count(status: &mut RuleStatus, seen: &Observed, entry: &Entry) {
         (Standing::Protected, _) => return status.protected += 1,
     };
     status.refused += 1;
+    if reason == reasons::UNPROTECTED {
+        *status.unprotected.get_or_insert(0) += 1;
+    }
     let refused = RefusedVm::new(&entry.vm, reason, message.clone());
     status.refused_vms.push(refused);
 }

@@ -1,5 +1,7 @@
 //! A rule with its fields parsed. Admission, the CLI and the reconciler refuse the same ones.
 
+use std::collections::BTreeMap;
+
 use farshore_common::schedule::Schedule;
 use farshore_common::{text, time};
 use farshore_site_recovery_api::ProtectionZone;
@@ -15,6 +17,7 @@ const SHORTEST_WINDOW: SignedDuration = SignedDuration::from_mins(5);
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub(super) selector: Selector,
+    waves: Vec<Selector>,
     restarts: Restarts,
 }
 
@@ -74,7 +77,22 @@ impl Settings {
             (Restart::Now, None) => Restarts::Always,
             (_, None) => Restarts::Never,
         };
-        Ok(Self { selector, restarts })
+        let waves = rule.start_order.iter().map(|text| wave(text));
+        let waves = waves.collect::<Result<_, _>>();
+        Ok(Self {
+            selector,
+            waves: waves.map_err(|why| invalid("spec.rule.startOrder", why))?,
+            restarts,
+        })
+    }
+
+    /// The `startOrder` of a member with these labels. None if the rule has no start order.
+    pub fn start_order(&self, labels: &BTreeMap<String, String>) -> Option<i32> {
+        if self.waves.is_empty() {
+            return None;
+        }
+        let position = self.waves.iter().position(|wave| wave.matches(labels));
+        i32::try_from(position.unwrap_or(self.waves.len())).ok()
     }
 
     /// Until when restarts may begin. None if they may not now.
@@ -97,4 +115,14 @@ impl Settings {
             Restarts::Always | Restarts::Never => None,
         }
     }
+}
+
+/// One entry of a start order. A number would parse as the key of a label, and an empty selector would take every VM.
+fn wave(text: &str) -> Result<Selector, String> {
+    if text.trim().chars().all(|c| c.is_ascii_digit()) {
+        return Err(format!(
+            "has {text:?}; name the VMs of each wave by their labels, such as tier=db"
+        ));
+    }
+    Selector::parse(text).map_err(|why| format!("is invalid: {why}"))
 }

@@ -300,7 +300,7 @@ impl<'a> Survey<'a> {
 }
 
 fn unprotected<'a>() -> Standing<'a> {
-    let message = "Its ProtectionRequest was deleted, so the rule leaves it out. It joins again if you protect it by name.";
+    let message = "Its ProtectionRequest was deleted, so the rule leaves it out. It joins again if you protect it again.";
     Standing::Refused(reasons::UNPROTECTED, message.into())
 }
 

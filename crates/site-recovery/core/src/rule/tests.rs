@@ -616,3 +616,49 @@ fn admission_keeps_protected_members_and_warns_when_a_group_with_members_gets_a_
     other.metadata.deletion_timestamp = Some(typed(json!(NOON)));
     assert_eq!(judge(&other, empty, &requests), (true, 0));
 }
+
+#[test]
+fn the_rule_orders_its_members_by_their_labels_and_no_edit_is_undone() {
+    let mut seen = settled();
+    let orders = |seen: &Observed| {
+        Vec::from_iter(
+            seen.group
+                .spec
+                .members
+                .iter()
+                .map(|member| member.start_order),
+        )
+    };
+    seen.group.spec.rule.as_mut().unwrap().start_order = vec!["role=db".into(), "role".into()];
+    put_vm(&mut seen, "east", "b", |vm| {
+        vm["metadata"]["labels"]["role"] = json!("db")
+    });
+    put_vm(&mut seen, "east", "c", |vm| {
+        vm["metadata"]["labels"]["role"] = json!("app")
+    });
+    put_request(&mut seen, "c", "Protected");
+    assert_eq!(round(&mut seen), "members a, b, c");
+    assert_eq!(orders(&seen), [2, 0, 1]);
+    assert_eq!(round(&mut seen), "");
+
+    let mut edited = seen.group.spec.members.clone();
+    edited[0].start_delay_seconds = 5;
+    assert!(admission::rule::overruled_order(&seen.group, &edited).is_none());
+    edited[0].start_order = 0;
+    assert!(admission::rule::overruled_order(&seen.group, &edited).is_some());
+    seen.group.spec.rule.as_mut().unwrap().start_order = vec!["2".into()];
+    round(&mut seen);
+    assert_eq!(status(&seen).reason, reasons::INVALID);
+}
+
+#[test]
+fn a_group_is_complete_without_a_vm_that_was_unprotected_which_can_join_again() {
+    let mut seen = settled();
+    seen.group.spec.members.pop();
+    seen.requests.pop();
+    assert_eq!(round(&mut seen), "");
+    assert_eq!(refusals(&seen), ["b Unprotected"]);
+    assert_eq!(outside_group::message("erp", status(&seen)), None);
+    put_request(&mut seen, "b", "Protected").metadata.labels = None;
+    assert_eq!(round(&mut seen), "members a, b");
+}

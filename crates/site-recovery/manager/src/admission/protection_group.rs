@@ -9,6 +9,12 @@ use kube::ResourceExt;
 use super::{Look, unasked};
 
 pub(super) async fn answer(look: &Look, asked: Asked<ProtectionGroup>) -> Verdict {
+    if !look.ours.manager.has(&asked.by) {
+        let of_order = rule::judge_order(&asked);
+        if !of_order.is_allowed() {
+            return of_order;
+        }
+    }
     let zone = match rule::changed(&asked) {
         Some(_) => look.zone().await,
         None => unasked(),

@@ -69,6 +69,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         conditions::remove(&mut decision.status.conditions, condition::UNPROTECTED);
         conditions::remove(&mut decision.status.conditions, condition::ROLLED_BACK);
         conditions::remove(&mut decision.status.conditions, condition::STRICT);
+        conditions::remove(&mut decision.status.conditions, condition::RESTART_REQUIRED);
         conditions::remove(&mut decision.status.conditions, MOVING_NODE);
     }
     keep_current(ctx, decision);
