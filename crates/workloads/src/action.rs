@@ -17,6 +17,14 @@ response_types! {
         Explain { id: String },
         /// Follow an operation or a run to its end.
         Follow { id: String },
+        /// Follow the failover of a workload to its end.
+        FollowFailover { id: String },
+        /// Check what a failover of a workload needs.
+        Check { id: String },
+        /// Preview the failover of a workload.
+        Preview { id: String },
+        /// Rebuild the hub from these clusters, to add the one that it was rebuilt without.
+        Recover { clusters: Vec<String> },
         /// Fail a workload or a plan over.
         Failover {
             id: String,
@@ -53,6 +61,7 @@ response_types! {
             point: String,
             unplanned: bool,
             force: bool,
+            skip_undo_point: bool,
             /// As for a failover.
             vms: Vec<String>,
         },

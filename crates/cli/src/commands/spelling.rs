@@ -20,6 +20,10 @@ pub fn words(action: &Action, reference: &dyn Fn(&str) -> String) -> String {
         Action::History { id: Some(id) } => format!("events {}", reference(id)),
         Action::Explain { id } => format!("explain {}", reference(id)),
         Action::Follow { id } => format!("wait {}", reference(id)),
+        Action::FollowFailover { id } => format!("wait {} --for completed", reference(id)),
+        Action::Check { id } => format!("check --workload {}", reference(id)),
+        Action::Preview { id } => format!("failover {} --dry-run", reference(id)),
+        Action::Recover { clusters } => format!("recover --from {}", clusters.join(" ")),
         Action::Failover { id, .. } => format!("failover {}{}", reference(id), flags(action)),
         Action::FailoverSite { cluster } => {
             format!("failover --from {} --type unplanned --wait", shell(cluster))
@@ -140,6 +144,13 @@ fn flags(action: &Action) -> String {
         _ => return String::new(),
     };
     let mut all = Vec::from_iter(vms.iter().map(|vm| format!(" --vm {vm}")));
+    if let Action::Restore {
+        skip_undo_point: true,
+        ..
+    } = action
+    {
+        all.push(" --skip-undo-point".into());
+    }
     all.extend(to.map(|to| format!(" --to {}", shell(to))));
     all.extend(unplanned.then(|| " --type unplanned".into()));
     all.extend(force.then(|| " --force".into()));
@@ -161,6 +172,12 @@ pub(crate) mod tests {
             Action::History { id: None },
             Action::History { id: Some(group()) },
             Action::Explain { id: group() },
+            Action::FollowFailover { id: group() },
+            Action::Check { id: group() },
+            Action::Preview { id: group() },
+            Action::Recover {
+                clusters: vec!["east".into(), "west".into()],
+            },
             Action::failover(&group(), None),
             Action::Failover {
                 id: group(),
@@ -192,6 +209,7 @@ pub(crate) mod tests {
                 point: "west-20260301-090000".into(),
                 unplanned: true,
                 force: true,
+                skip_undo_point: true,
                 vms,
             },
             Action::Unprotect { id: group() },

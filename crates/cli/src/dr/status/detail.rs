@@ -4,14 +4,16 @@ use farshore_common::conditions;
 use farshore_ramen_api::DRPlacementControl;
 use farshore_site_recovery_api::conditions::replication::STALE;
 use farshore_site_recovery_api::{ProtectionRequest, ReplicationGroupStatus};
+use farshore_testudo_api::DisasterInstance;
+use farshore_workloads::action::Action;
 use farshore_workloads::board::witness::Witness;
 use farshore_workloads::board::{Health, Verdict};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use serde::Serialize;
 
+use crate::commands::spelling::words;
 use crate::dr::inventory::Inventory;
 use crate::dr::object::{Kind, Object};
-use crate::dr::testudo;
 
 /// The newest operations that are listed.
 const OPERATIONS: usize = 5;
@@ -70,10 +72,28 @@ pub struct Disk {
     pub out_of_sync_bytes: Option<i64>,
 }
 
+/// What an action is for, as words that follow "To".
+pub type Advice = (&'static str, Action);
+
 #[derive(Serialize)]
 pub struct Next {
     pub purpose: &'static str,
     pub command: String,
+    pub action: Action,
+}
+
+impl Next {
+    pub fn new(
+        inventory: &Inventory,
+        (purpose, action): Advice,
+        command: impl Fn(&str) -> String,
+    ) -> Self {
+        Self {
+            purpose,
+            command: command(&words(&action, &|id| inventory.reference(id))),
+            action,
+        }
+    }
 }
 
 impl Detail {
@@ -106,10 +126,7 @@ impl Detail {
             disks: of_vms.flatten().collect(),
             conditions: Vec::from_iter(conditions.into_iter().flatten().flatten().cloned()),
             operations: Vec::from_iter(inventory.operations(object).take(OPERATIONS).cloned()),
-            next: next.map(|(purpose, words)| Next {
-                purpose,
-                command: command(&words),
-            }),
+            next: next.map(|advice| Next::new(inventory, advice, command)),
         }
     }
 }
@@ -197,52 +214,56 @@ fn disks(vm: &Object, request: &ProtectionRequest) -> Vec<Disk> {
 }
 
 /// The command for a group on two sites, once nothing else is wrong with its members.
-pub fn join(inventory: &Inventory, group: &Object) -> Option<(&'static str, String)> {
+pub fn join(inventory: &Inventory, group: &Object) -> Option<Advice> {
     let to = &group.two_sites.as_ref()?.main_cluster;
     let is_ready =
         group.verdict.health == Health::Warning && inventory.members(group).all(Object::is_healthy);
-    let words = format!("failover {} --to {to} --wait", group.reference);
-    is_ready.then_some(("join the group when you can afford the downtime", words))
+    let action = Action::failover(&group.id, Some(to));
+    is_ready.then_some(("join the group when you can afford the downtime", action))
 }
 
-/// The one most useful command, and what it is for.
-fn next(inventory: &Inventory, object: &Object, is_lost: bool) -> Option<(&'static str, String)> {
+pub fn lacks_standby(inventory: &Inventory, object: &Object) -> bool {
+    inventory
+        .resource(object)
+        .is_ok_and(DisasterInstance::lacks_standby)
+}
+
+/// The one most useful action, and what it is for.
+fn next(inventory: &Inventory, object: &Object, is_lost: bool) -> Option<Advice> {
     // A VM is tested with its group, and normally fails over with it.
-    let group = inventory.parent(object);
-    let (own, whole) = (&object.reference, group.unwrap_or(object));
-    let name = &whole.reference;
+    let whole = inventory.parent(object).unwrap_or(object);
+    let (own, id) = (object.id.clone(), whole.id.clone());
     let is_tested = |object: &Object| {
         let mut test = object.last_test.iter();
         test.any(|test| test.passed && test.changes.is_empty())
     };
     Some(match (object.verdict.health, &whole.vm) {
-        _ if inventory.failover_target(whole).is_some() => (
-            "follow its failover",
-            format!("wait {name} --for completed"),
-        ),
+        _ if inventory.board.failover_target(&id).is_some() => {
+            ("follow its failover", Action::FollowFailover { id })
+        }
         _ if is_lost => return None,
-        _ if testudo::reprotect(inventory, object).is_some() => {
-            ("give it a standby again", format!("protect {own} --wait"))
+        _ if lacks_standby(inventory, object) => {
+            ("give it a standby again", Action::Reprotect { id: own })
         }
         _ if let Some(join) = join(inventory, whole) => join,
-        (Health::Busy, _) => ("wait until it is protected", format!("wait {own}")),
+        (Health::Busy, _) => ("wait until it is protected", Action::Follow { id: own }),
         (_, Some((namespace, vm))) => (
             "put it into a group",
-            format!(
-                "group create {vm} --vm {namespace}/{vm} -n {}",
-                object.namespace
-            ),
+            Action::CreateGroup {
+                namespace: object.namespace.clone(),
+                vm: format!("{namespace}/{vm}"),
+            },
         ),
         (Health::Ok, _) if object.verdict.message.is_some() => (
             "fix the warning below. To check it",
-            format!("check --workload {own}"),
+            Action::Check { id: own },
         ),
         (Health::Ok, _) if whole.kind == Kind::Drpc || is_tested(whole) => (
             "nothing is needed. To preview a failover",
-            format!("failover {name} --dry-run"),
+            Action::Preview { id },
         ),
-        (Health::Ok, _) => ("test a failover", format!("test {name} --wait")),
-        _ => ("find the cause", format!("explain {own}")),
+        (Health::Ok, _) => ("test a failover", Action::Test { id }),
+        _ => ("find the cause", Action::Explain { id: own }),
     })
 }
 

@@ -128,10 +128,8 @@ impl Report {
             not_protected,
             unread,
         };
-        report.next = next::of(inventory, &report).map(|(purpose, words)| Next {
-            purpose,
-            command: command(&words),
-        });
+        report.next =
+            next::of(inventory, &report).map(|advice| Next::new(inventory, advice, command));
         report
     }
 }
@@ -241,7 +239,9 @@ fn problems(
             add(&mut all, &format!("Zone {}", zone.name), &zone.verdict);
         }
         for pair in board.pairs.iter().filter(|_| is_overview) {
-            if pair.link.message.is_some() {
+            // A link often has its zone's cause.
+            let is_new = |why: &String| all.iter().all(|problem: &Problem| problem.message != *why);
+            if pair.link.message.as_ref().is_some_and(is_new) {
                 add(&mut all, &format!("Pair {}", pair.name), &pair.link);
             }
         }

@@ -99,6 +99,15 @@ fn head(object: &Object, detail: &Detail, verbose: bool) -> String {
             witness.summary(crate::cluster::host::clock().now()),
         );
     }
+    if let Some(witness) = &detail.witness
+        && !witness.vms_to_restart.is_empty()
+    {
+        let vms = words::list(&witness.vms_to_restart);
+        add(
+            "Restart:",
+            format!("VM {vms}, or a pause also hangs its console and probes"),
+        );
+    }
     add("Tested:", tested(object));
     if let Some(next) = &detail.next {
         add("Next:", format!("{}, run: {}", next.purpose, next.command));

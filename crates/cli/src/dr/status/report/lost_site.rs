@@ -1,23 +1,17 @@
 //! A lost site, and the commands that start its workloads.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use farshore_common::text::{line, shell};
-use farshore_site_recovery_api::VmRef;
-use farshore_workloads::board::Health;
-use farshore_workloads::board::outages::{Outage, Recovery};
-use farshore_workloads::board::rows::Engine;
-use farshore_workloads::remedy::{
-    Remedy, cordoned_nodes, has_replica, interrupted_request, remedies,
-};
+use farshore_workloads::action::Action;
+use farshore_workloads::board::outages::Outage;
+use farshore_workloads::lost_site::{Advice, Blocked, advise};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Serialize;
 
+use crate::commands::spelling::words;
 use crate::dr::inventory::Inventory;
-use crate::dr::object::{Kind, Object};
-
-const UNPLANNED: &str = "--type unplanned --wait";
-const FORCED: &str = "--type unplanned --force --wait";
+use crate::dr::object::Kind;
 
 #[derive(Serialize)]
 pub struct LostSite {
@@ -42,287 +36,89 @@ impl LostSite {
         rest: Option<&str>,
         command: &dyn Fn(&str) -> String,
     ) -> Self {
-        let mut advice = Advice {
-            inventory,
-            outage,
-            command,
-            plans: Vec::new(),
-            names: Vec::new(),
-            waiting: BTreeSet::new(),
-            remedies: Vec::new(),
-            blocked: Vec::new(),
-            skips_plan: false,
-            reruns: Vec::new(),
+        let is_shown = |id: &str| shown.contains(id);
+        let advice = advise(&inventory.resources, &inventory.board, outage, &is_shown);
+        let uncordons = advice.cordoned_nodes.iter().map(|node| {
+            format!(
+                "kubectl --context {} uncordon {}",
+                shell(&node.cluster),
+                node.name
+            )
+        });
+        let ours = spell(inventory, &advice, &outage.id, rest);
+        let blocked = |blocked: &Blocked| {
+            let cause = line(&blocked.cause.replace('\n', " "));
+            let then = blocked.then.as_ref().map(|action| {
+                let again = command(&words(action, &|id| inventory.reference(id)));
+                format!("\nWhen that is fixed, run: {again}")
+            });
+            format!(
+                "{}: {cause}{}",
+                inventory.reference(&blocked.id),
+                then.unwrap_or_default()
+            )
         };
-        let mut workloads = Vec::new();
-        for recovery in &outage.recoveries {
-            let ids = recovery.workloads.iter().filter(|id| shown.contains(*id));
-            let own = Vec::from_iter(ids.filter_map(|id| inventory.by_id(id)));
-            workloads.extend(own.iter().map(|it| it.reference.clone()));
-            advice.add(recovery, &own);
-        }
-        // An operation may have stopped these for the lost site.
-        for instance in inventory.all().iter().filter(|it| {
-            it.kind == Kind::DisasterInstance
-                && it.standby_cluster.as_ref() == Some(&outage.id)
-                && shown.contains(&it.id)
-        }) {
-            let found = remedies(&inventory.resources, outage, &instance.id);
-            if matches!(found[..], [Remedy::Force { .. }]) {
-                advice.add_remedies(instance, &found);
-            }
-        }
-        advice.add_stranded(shown);
-        for group in inventory.all().iter().filter(|it| {
-            it.kind == Kind::ProtectionGroup
-                && it.standby_cluster.as_ref() == Some(&outage.id)
-                && shown.contains(&it.id)
-        }) {
-            advice.add_interrupted(group);
-        }
-        let mut commands = uncordons(inventory, &outage.id, shown);
-        commands.extend(advice.commands(rest));
-        let all = outage.recoveries.iter().flat_map(|it| &it.workloads);
+        let all = outage
+            .recoveries
+            .iter()
+            .flat_map(|recovery| &recovery.workloads);
+        let (own, others): (Vec<&String>, Vec<&String>) = all.partition(|id| is_shown(id));
         Self {
             cluster: outage.id.clone(),
             since: outage.verdict.since.clone(),
-            others: all.filter(|id| !shown.contains(*id)).count(),
-            workloads,
-            commands,
-            blocked: advice.blocked,
+            workloads: own.iter().map(|id| inventory.reference(id)).collect(),
+            others: others.len(),
+            blocked: advice.blocked.iter().map(blocked).collect(),
+            commands: uncordons
+                .chain(ours.iter().map(|words| command(words)))
+                .collect(),
         }
     }
 }
 
-/// The commands for the cordoned nodes that keep VMs down on the site that is left.
-fn uncordons(inventory: &Inventory, lost: &str, shown: &BTreeSet<String>) -> Vec<String> {
-    let mut nodes = BTreeSet::new();
-    for group in inventory.all() {
-        if group.kind != Kind::ProtectionGroup || !shown.contains(&group.id) {
-            continue;
-        }
-        let sites = (
-            group.active_cluster.as_deref(),
-            group.standby_cluster.as_deref(),
-        );
-        let left = match sites {
-            (Some(one), Some(other)) if one == lost => other,
-            (Some(one), Some(other)) if other == lost => one,
-            _ => continue,
-        };
-        let found = cordoned_nodes(&inventory.resources, &group.id, left);
-        nodes.extend(found.into_iter().map(|node| (left, node)));
-    }
-    let commands = nodes
-        .into_iter()
-        .map(|(cluster, node)| format!("kubectl --context {} uncordon {node}", shell(cluster)));
-    commands.collect()
+fn is_plan(id: &str) -> bool {
+    matches!(Kind::split_id(id), Some((Kind::RecoveryPlan, ..)))
 }
 
-struct Advice<'a> {
-    inventory: &'a Inventory,
-    outage: &'a Outage,
-    command: &'a dyn Fn(&str) -> String,
-    /// The plans to run, each with its target.
-    plans: Vec<String>,
-    /// The workloads for a plain failover of their own.
-    names: Vec<String>,
-    /// The ids of what `plans` and `names` fail over.
-    waiting: BTreeSet<String>,
-    /// The words of the commands for the other workloads.
-    remedies: Vec<String>,
-    blocked: Vec<String>,
-    /// Whether `names` has the workloads of a plan, which `--from` would run.
-    skips_plan: bool,
-    /// Those plans, to run again once their workloads have arrived. Their later steps, such as DNS, have not run.
-    reruns: Vec<String>,
+/// The workload and target of a failover that can share its command with others.
+fn plain_failover(action: &Action) -> Option<(&str, Option<&str>)> {
+    match action {
+        Action::Failover {
+            id,
+            to,
+            force: false,
+            vms,
+            ..
+        } if vms.is_empty() && !is_plan(id) => Some((id.as_str(), to.as_deref())),
+        _ => None,
+    }
 }
 
-impl Advice<'_> {
-    fn add(&mut self, recovery: &Recovery, own: &[&Object]) {
-        let (inventory, outage) = (self.inventory, self.outage);
-        let Some(&first) = own.first() else { return };
-        // A global group goes by any of its members.
-        let name = &inventory.by_id(&recovery.id).unwrap_or(first).reference;
-        let is_plan = recovery.engine == Engine::Plans;
-        let found = own
-            .iter()
-            .map(|it| remedies(&inventory.resources, outage, &it.id));
-        let found = Vec::from_iter(own.iter().copied().zip(found));
-        if recovery.running.is_some() {
-            for (object, mut all) in found {
-                // A run asks for a consent by itself. Ramen's own failover only waits for it.
-                let is_idle = inventory.failover_target(object).is_none();
-                all.retain(|remedy| match remedy {
-                    Remedy::Force { .. } => !is_plan && object.kind == Kind::Drpc,
-                    Remedy::Restore { .. } => is_idle,
-                    Remedy::Fix(_) | Remedy::Wait => false,
-                });
-                self.add_remedies(object, &all);
-            }
-        } else if let Some(why) = &recovery.blocker {
-            self.blocked.push(format!("{name}: {why}"));
-            // A VM is a recovery of its own only outside of a group.
-            if let Some((namespace, vm)) = &first.vm
-                && has_replica(&inventory.resources, &first.id)
-            {
-                let zone = &first.namespace;
-                self.remedies
-                    .push(format!("group create {vm} --vm {namespace}/{vm} -n {zone}"));
-            }
-        } else if is_plan {
-            self.add_plan(name, recovery, &found);
-        } else if found.iter().all(|(_, all)| all.is_empty()) {
-            self.names.push(name.clone());
-            self.waiting.extend(own.iter().map(|it| it.id.clone()));
-        } else {
-            for (object, all) in &found {
-                self.add_remedies(object, all);
-            }
-        }
+/// The words of as few commands as possible.
+fn spell(inventory: &Inventory, advice: &Advice, cluster: &str, rest: Option<&str>) -> Vec<String> {
+    let actions = &advice.actions;
+    // With flags it may select only a part of a plan, which it then does not run.
+    if let Some(flags) = rest
+        && advice.is_whole_site
+        && (flags.is_empty()
+            || actions
+                .iter()
+                .all(|action| plain_failover(action).is_some()))
+    {
+        let cluster = cluster.to_owned();
+        return vec![words(&Action::FailoverSite { cluster }, &str::to_owned) + flags];
     }
-
-    /// Ramen's applications that were on their way to the lost site. A failover returns them to where they last ran.
-    fn add_stranded(&mut self, shown: &BTreeSet<String>) {
-        let (inventory, lost) = (self.inventory, self.outage.id.as_str());
-        let unreachable = inventory.lost_sites();
-        let mut names = BTreeMap::<(&str, &str), Vec<&str>>::new();
-        for object in inventory.all() {
-            let is_meant = object.kind == Kind::Drpc
-                && object.standby_cluster.as_deref() == Some(lost)
-                && shown.contains(&object.id);
-            let home = object.active_cluster.as_deref();
-            let Some(home) = home.filter(|it| is_meant && !unreachable.contains_key(it)) else {
-                continue;
-            };
-            let flags = if inventory.failover_target(object) == Some(Some(lost)) {
-                UNPLANNED
-            } else if !remedies(&inventory.resources, self.outage, &object.id).is_empty() {
-                FORCED
-            } else {
-                continue;
-            };
-            names
-                .entry((home, flags))
-                .or_default()
-                .push(&object.reference);
-        }
-        for ((home, flags), names) in names {
-            let names = names.join(" ");
-            self.remedies
-                .push(format!("failover {names} --to {home} {flags}"));
-        }
-    }
-
-    /// Repeats a group's interrupted request as an unplanned one, with its other options.
-    fn add_interrupted(&mut self, group: &Object) {
-        let resources = &self.inventory.resources;
-        let Some(request) = interrupted_request(resources, self.outage, &group.id) else {
-            return;
-        };
-        let name = &group.reference;
-        let mut words = match request.point() {
-            Some(point) => format!("restore {name} --point {}", shell(point)),
-            None => format!("failover {name} --to {}", request.spec.target_cluster),
-        };
-        for vm in request.restored_vms().unwrap_or_default() {
-            words += &format!(" --vm {vm}");
-        }
-        if request.point().is_some() && request.skips_undo_point() {
-            words += " --skip-undo-point";
-        }
-        // In a planned failover, force has accepted no loss.
-        let is_forced = request.spec.force && request.point().is_some();
-        let flags = if is_forced { FORCED } else { UNPLANNED };
-        self.remedies.push(format!("{words} {flags}"));
-    }
-
-    fn add_plan(&mut self, name: &str, plan: &Recovery, found: &[(&Object, Vec<Remedy>)]) {
-        // The last run has left these behind. But a request that has completed since may have fixed the cause.
-        let tried = &self.outage.failovers;
-        let run = tried.iter().find(|it| it.id == plan.id);
-        let has_failed = run.is_some_and(|run| {
-            matches!(run.verdict.health, Health::Critical | Health::Ok)
-                && tried
-                    .iter()
-                    .all(|it| it.verdict.health != Health::Ok || !run.workloads.contains(&it.id))
-        });
-        let target = plan.target_cluster.as_deref().unwrap_or_default();
-        let words = format!("{name} --to {target}");
-        if has_failed {
-            self.skips_plan = true;
-            let mut all = found.iter().flat_map(|(_, all)| all);
-            if !all.any(|it| matches!(it, Remedy::Fix(_) | Remedy::Wait)) {
-                self.reruns.push(words);
-            }
-            for (object, all) in found {
-                if all.is_empty() {
-                    self.names.push(object.reference.clone());
-                }
-                self.add_remedies(object, all);
-            }
-            return;
-        }
-        // A run asks for a consent by itself, but it restores no point of a VM.
-        for (object, all) in found {
-            let restore = all.iter().find(|it| matches!(it, Remedy::Restore { .. }));
-            self.add_remedies(object, restore.cloned().as_slice());
-            self.waiting.insert(object.id.clone());
-        }
-        self.plans.push(words);
-    }
-
-    fn add_remedies(&mut self, object: &Object, all: &[Remedy]) {
-        let name = &object.reference;
-        let flags = |vms: &[VmRef]| String::from_iter(vms.iter().map(|vm| format!(" --vm {vm}")));
-        for remedy in all {
-            match remedy {
-                Remedy::Restore { point, vms } => {
-                    let (point, vms) = (shell(point), flags(vms));
-                    self.remedies
-                        .push(format!("restore {name} --point {point}{vms} {FORCED}"));
-                }
-                Remedy::Force { vms } => {
-                    self.remedies
-                        .push(format!("failover {name}{} {FORCED}", flags(vms)));
-                }
-                Remedy::Fix(cause) => {
-                    let again = (self.command)(&format!("failover {name} {UNPLANNED}"));
-                    let cause = line(&cause.replace('\n', " "));
-                    self.blocked
-                        .push(format!("{name}: {cause}\nWhen that is fixed, run: {again}"));
-                }
-                Remedy::Wait => {}
-            }
-        }
-    }
-
-    /// The remedies come first, because a plan needs the restores of its VMs.
-    fn commands(&self, rest: Option<&str>) -> Vec<String> {
-        let cluster = &self.outage.id;
-        // `--from` would also take what is under way, and another zone's cluster of the same name.
-        let mut there = (self.inventory.workloads())
-            .filter(|it| it.vm.is_none() && it.active_cluster.as_ref() == Some(cluster));
-        let takes_all = !self.waiting.is_empty()
-            && !self.skips_plan
-            && self.remedies.is_empty()
-            && there.all(|object| self.waiting.contains(&object.id));
-        let failover = |what: &String| format!("failover {what} {UNPLANNED}");
-        let mut all = Vec::new();
-        match rest {
-            // With flags it may select only a part of a plan, which it then does not run.
-            Some(flags) if takes_all && (flags.is_empty() || self.plans.is_empty()) => {
-                all.push(failover(&format!("--from {cluster}{flags}")));
-            }
-            _ => {
-                all.extend(self.remedies.iter().cloned());
-                all.extend(self.plans.iter().map(failover));
-                all.extend((!self.names.is_empty()).then(|| failover(&self.names.join(" "))));
-                all.extend(self.reruns.iter().map(failover));
-            }
-        }
-        Vec::from_iter(all.iter().map(|words| (self.command)(words)))
-    }
+    let are_alike = |one: &Action, next: &Action| {
+        let both = plain_failover(one).zip(plain_failover(next));
+        both.is_some_and(|(one, next)| one.1 == next.1)
+    };
+    let spell_alike = |alike: &[Action]| {
+        let others = alike[1..].iter().filter_map(plain_failover);
+        let others =
+            String::from_iter(others.map(|(id, _)| format!(" {}", inventory.reference(id))));
+        words(&alike[0], &|id| inventory.reference(id) + &others)
+    };
+    actions.chunk_by(are_alike).map(spell_alike).collect()
 }
 
 #[cfg(test)]

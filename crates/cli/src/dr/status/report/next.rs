@@ -2,19 +2,15 @@
 
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::plan::Mode;
-use farshore_site_recovery_api::FailoverRequest;
-use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_workloads::action::Action;
 use farshore_workloads::board::runs::waiting_steps;
 use farshore_workloads::board::{Health, is_left_out};
+use farshore_workloads::lost_site::needs_abort;
 
 use super::Report;
 use crate::dr::inventory::Inventory;
 use crate::dr::object::Object;
-use crate::dr::status::detail::join;
-use crate::dr::testudo;
-
-/// What a command is for, and its words.
-type Advice = (&'static str, String);
+use crate::dr::status::detail::{Advice, join, lacks_standby};
 
 /// None if nothing is needed, or a lost site has its own commands.
 pub fn of(inventory: &Inventory, report: &Report) -> Option<Advice> {
@@ -34,19 +30,12 @@ pub fn of(inventory: &Inventory, report: &Report) -> Option<Advice> {
         .or_else(|| plans().find_map(|plan| fail_back(inventory, plan)))
 }
 
-/// For a request that has stopped VMs for a site that is now lost. By itself it rolls back only at its deadline.
 fn roll_back(inventory: &Inventory, operation: &Object) -> Option<Advice> {
-    use FailoverState::{RemovingTaints, StoppingOnSource};
-    let request = inventory.resource::<FailoverRequest>(operation).ok()?;
-    let (spec, status) = (&request.spec, request.status.as_ref()?);
-    let is_lost = |cluster: &str| inventory.lost_sites().contains_key(cluster);
-    // Without its source it would start nothing, and the target may return first.
-    let is_stranded = matches!(status.state?, StoppingOnSource | RemovingTaints)
-        && !spec.abort
-        && is_lost(&spec.target_cluster)
-        && !status.source_cluster.as_deref().is_some_and(is_lost);
-    let words = format!("abort -n {} {}", operation.namespace, operation.name);
-    is_stranded.then_some(("roll back the failover to the lost site", words))
+    let id = operation.id.clone();
+    needs_abort(&inventory.resources, &inventory.board, &id).then_some((
+        "roll back the failover to the lost site",
+        Action::Abort { id },
+    ))
 }
 
 /// The plan's failover or failback that has not ended.
@@ -63,7 +52,7 @@ pub fn run_of<'a>(
 /// corrupt disks.
 fn steer(inventory: &Inventory, plan: &Object, has_commands: bool) -> Option<Advice> {
     let (object, run) = run_of(inventory, plan)?;
-    let name = format!("-n {} {}", object.namespace, object.name);
+    let id = object.id.clone();
     let waiting = waiting_steps(run);
     let target = run
         .status
@@ -72,16 +61,22 @@ fn steer(inventory: &Inventory, plan: &Object, has_commands: bool) -> Option<Adv
     let is_target_lost = target.is_some_and(|it| inventory.lost_sites().contains_key(it));
     // Its next steps would send workloads or clients to the lost site, and it holds those that it has stopped.
     if is_target_lost && (run.spec.paused || !waiting.is_empty()) {
-        let abort = ("end the run to the lost site", format!("run abort {name}"));
+        let abort = ("end the run to the lost site", Action::Abort { id });
         return (run.spec.mode.stops_first() && !run.spec.abort).then_some(abort);
     }
     Some(match waiting.first() {
         // It needs the lost source. The unplanned run ends it.
         _ if run.spec.paused && has_commands && run.spec.mode.stops_first() => return None,
-        _ if run.spec.paused => ("continue the run", format!("run resume {name}")),
+        _ if run.spec.paused => ("continue the run", Action::Resume { id }),
         Some(step) if has_commands && step.starts_with("force.") => return None,
-        Some(step) => ("approve", format!("run approve {name} {step}")),
-        None => ("follow the run", format!("wait {}", object.reference)),
+        Some(step) => (
+            "approve",
+            Action::Approve {
+                id,
+                step: (*step).into(),
+            },
+        ),
+        None => ("follow the run", Action::Follow { id }),
     })
 }
 
@@ -89,7 +84,7 @@ fn steer(inventory: &Inventory, plan: &Object, has_commands: bool) -> Option<Adv
 fn fix(inventory: &Inventory, report: &Report) -> Option<Advice> {
     let mut names = report.problems.iter().flat_map(|it| &it.objects);
     let worst = names.find_map(|name| inventory.all().iter().find(|it| it.reference == *name))?;
-    let name = &worst.reference;
+    let id = worst.id.clone();
     if worst.is_healthy() {
         return None;
     }
@@ -97,7 +92,7 @@ fn fix(inventory: &Inventory, report: &Report) -> Option<Advice> {
         return Some(advice);
     }
     if !lacks_standby(inventory, worst) {
-        return Some(("find the cause", format!("explain {name}")));
+        return Some(("find the cause", Action::Explain { id }));
     }
     // A plan's failback resyncs it too. But one that runs on both sites cannot wait for that.
     let has_it = |plan: &&Object| inventory.family(plan).iter().any(|it| it.id == worst.id);
@@ -108,7 +103,7 @@ fn fix(inventory: &Inventory, report: &Report) -> Option<Advice> {
         .filter(|_| worst.verdict.health != Health::Critical);
     let alone = (
         "make the former primary a standby",
-        format!("protect {name} --wait"),
+        Action::Reprotect { id },
     );
     Some(
         plans
@@ -117,19 +112,15 @@ fn fix(inventory: &Inventory, report: &Report) -> Option<Advice> {
     )
 }
 
-pub fn lacks_standby(inventory: &Inventory, object: &Object) -> bool {
-    object.is_workload() && testudo::reprotect(inventory, object).is_some()
-}
-
 fn rejoin(inventory: &Inventory, report: &Report) -> Option<Advice> {
     let mut lost = report.lost_sites.iter().map(|site| &site.cluster);
     let lost = lost.find(|name| is_left_out(&inventory.resources, name))?;
     let mut pairs = inventory.board.pairs.iter();
     let pair = pairs.find(|pair| pair.sites.iter().any(|site| site.name == *lost))?;
-    let both = Vec::from_iter(pair.sites.iter().map(|site| &*site.name)).join(" ");
+    let clusters = Vec::from_iter(pair.sites.iter().map(|site| site.name.clone()));
     Some((
         "take the lost site over when it is back",
-        format!("recover --from {both}"),
+        Action::Recover { clusters },
     ))
 }
 
@@ -144,8 +135,10 @@ fn fail_back(inventory: &Inventory, plan: &Object) -> Option<Advice> {
         && row.verdict.health != Health::Unknown
         && inventory.lost_sites().is_empty()
         && workloads.all(|it| it.is_healthy() || lacks_standby(inventory, it));
-    let words = format!("failback {} --wait", plan.reference);
-    is_ready.then_some(("fail back when you can afford the downtime", words))
+    let action = Action::Failback {
+        id: plan.id.clone(),
+    };
+    is_ready.then_some(("fail back when you can afford the downtime", action))
 }
 
 #[cfg(test)]
