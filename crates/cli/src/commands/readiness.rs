@@ -1,4 +1,4 @@
-//! `pgctl readiness`: the checks of all plans and workloads, as one list.
+//! `readiness`: the checks of all plans and workloads, as one list.
 
 use farshore_common::{conditions, meta, spelling, words};
 use farshore_plan_api::RecoveryPlan;

@@ -8,6 +8,7 @@ use farshore_common::words;
 use farshore_site_recovery_api::RPOEvent;
 use farshore_site_recovery_api::replication_group_status::RpoStatus;
 use farshore_testudo_api::DisasterInstance;
+use farshore_workloads::board::findings::Finding;
 use futures::future::join_all;
 use jiff::Timestamp;
 use serde::Serialize;
@@ -87,6 +88,20 @@ impl Event {
         }
     }
 
+    /// Kubernetes forgets an event after an hour, and a condition may have had none.
+    fn of_finding(finding: &Finding) -> Self {
+        let (namespace, name) = finding.name.split_once('/').unwrap_or(("", &finding.name));
+        Self {
+            time: finding.since.0,
+            cluster: HUB.into(),
+            type_: WARNING.into(),
+            reason: finding.reason.clone(),
+            object: format!("{}/{name}", finding.kind),
+            namespace: namespace.into(),
+            message: finding.message.clone(),
+        }
+    }
+
     fn line(&self) -> String {
         let Self {
             cluster,
@@ -117,13 +132,17 @@ struct Subjects<'a> {
     vms: BTreeSet<(&'a str, &'a str)>,
     /// The namespaces on the sites that are protected as a whole.
     whole: BTreeSet<&'a str>,
+    /// Their conditions that are not healthy, and those of their pairs of clusters.
+    findings: Vec<&'a Finding>,
 }
 
 impl<'a> Subjects<'a> {
     fn of(inventory: &'a Inventory, roots: &[&'a Object]) -> Self {
         let mut all = Self::default();
+        let mut pairs = BTreeSet::new();
         for object in roots.iter().flat_map(|root| inventory.family(root)) {
             all.ids.insert(object.id.clone());
+            pairs.insert(&object.pair);
             all.hub_namespaces.insert(&object.namespace);
             let sites = [&object.active_cluster, &object.standby_cluster];
             all.clusters
@@ -150,7 +169,12 @@ impl<'a> Subjects<'a> {
                 all.ids.insert(operation.id.clone());
             }
         }
-        all
+        let concerns = |finding: &&Finding| {
+            let mut about = finding.about.iter();
+            about.any(|id| all.ids.contains(id) || pairs.contains(id))
+        };
+        let findings = Vec::from_iter(inventory.board.findings.iter().filter(concerns));
+        Self { findings, ..all }
     }
 
     fn has(&self, event: &Event) -> bool {
@@ -183,9 +207,19 @@ impl Events {
     /// Keeps what was asked for, the oldest first. Events of one second keep their order.
     /// The times are from each cluster's own clock, so a skew can reorder the events of different clusters.
     fn arrange(&self, events: &mut Vec<Event>, subjects: &Subjects) {
+        events.retain(|event| subjects.has(event));
+        let said = |event: &Event| {
+            (
+                event.namespace.clone(),
+                event.object.clone(),
+                event.message.clone(),
+            )
+        };
+        let known = BTreeSet::from_iter(events.iter().map(said));
+        let current = subjects.findings.iter().copied().map(Event::of_finding);
+        events.extend(current.filter(|event| !known.contains(&said(event))));
         events.retain(|event| {
-            subjects.has(event)
-                && (!self.warnings || event.type_ == WARNING)
+            (!self.warnings || event.type_ == WARNING)
                 && self
                     .since
                     .is_none_or(|since| time::since(event.time) < since.as_secs())
@@ -290,6 +324,24 @@ mod tests {
             let event = Event::of(cluster, &event).unwrap();
             assert_eq!(subjects.has(&event), is_own, "{event:?}");
         }
+    }
+
+    #[test]
+    fn a_groups_events_have_the_conditions_of_its_members_that_are_not_healthy() {
+        let mut all = group("shop", 1);
+        all[3]["status"]["conditions"] =
+            json!([condition("AddedLater", "True", "Why", "It is so.")]);
+        let inventory = inventory(&all);
+        let shop = inventory.find(&"shop".parse().unwrap()).unwrap();
+        let command = Events {
+            names: Vec::new(),
+            since: None,
+            warnings: true,
+        };
+        let mut events = Vec::new();
+        command.arrange(&mut events, &Subjects::of(&inventory, &[shop]));
+        let found = Vec::from_iter(events.iter().map(|event| (&*event.object, &*event.message)));
+        assert_eq!(found, [("ProtectionRequest/vm-0", "It is so.")]);
     }
 
     #[test]

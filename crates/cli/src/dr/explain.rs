@@ -1,13 +1,13 @@
 //! `kubectl dr explain`: the chain from an object down to the root cause of its problem.
 
-use farshore_common::problem::split_command;
-use farshore_site_recovery_core::explain::{Chain, Link, ObjectKind};
+use farshore_site_recovery_core::explain::{Chain, ObjectKind};
 use farshore_workloads::board::{Health, Verdict};
 
 use super::context::Context;
 use super::inventory::Inventory;
 use super::name::Name;
 use super::object::{Kind, Object};
+use crate::commands::explain::link;
 use crate::commands::session::Hub;
 use crate::commands::{self, explain};
 
@@ -51,28 +51,13 @@ impl Explain {
             Kind::TestFailover => ObjectKind::TestFailover,
             _ => {
                 let causes = causes(&inventory, object, &|words| cx.hub.command(words));
-                return explain::print(&cx.hub, causes, Vec::new());
+                let findings = explain::findings(&inventory.board, &object.id, Some(&object.pair));
+                return explain::print(&cx.hub, causes, &findings, Vec::new());
             }
         };
         let name = object.name.clone();
         let part = commands::object::Object { kind, name };
         explain::run(&cx.zone_of(object).await?, &part).await
-    }
-}
-
-fn link(object: String, verdict: &Verdict, look: String) -> Link {
-    let message = verdict.message.as_deref().unwrap_or_default();
-    // The link has its own command.
-    let message = match split_command(message) {
-        (text, Some(command)) if command == look => text,
-        _ => message,
-    };
-    let trouble = format!("{}. {}", verdict.state, message.replace('\n', " "));
-    Link {
-        object,
-        trouble: trouble.trim_end().into(),
-        since: verdict.since.as_ref().map(|since| since.0),
-        look,
     }
 }
 
@@ -138,7 +123,11 @@ fn shared_causes(inventory: &Inventory, object: &Object) -> Vec<Chain> {
         let look = format!("kubectl describe {cluster_kind} {}", site.name);
         chains.extend(cause("Cluster", &site.name, &site.verdict, look));
     }
-    if chains.is_empty() {
+    // A link that has its cause from one application explains neither that one nor the others.
+    let mut applications = inventory.board.applications.iter();
+    let is_borrowed = pair.link.message.is_some()
+        && applications.any(|row| row.subject.verdict.message == pair.link.message);
+    if chains.is_empty() && !is_borrowed {
         let (kind, name) = (pair_kind.to_lowercase(), &pair.name);
         let look = format!("kubectl describe {kind} {name}");
         chains.extend(cause(pair_kind, name, &pair.link, look));
