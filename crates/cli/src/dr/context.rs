@@ -1,7 +1,7 @@
 //! What every verb starts with: the hub, and the flags that narrow it.
 
 use farshore_common::{meta, spelling};
-use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_api::{ProtectionZone, names};
 
 use super::inventory::Inventory;
 use super::name::Name;
@@ -41,7 +41,12 @@ impl Context {
 
     /// One reading of the hub, for a caller that retries.
     pub async fn poll(&self) -> anyhow::Result<Inventory> {
-        let (hub, namespace) = (&self.hub.cluster, self.scope.namespace());
+        // A user may have a role in the zone's namespace alone.
+        let zone = self.scope.zone.as_deref().map(names::zone_namespace);
+        let (hub, namespace) = (
+            &self.hub.cluster,
+            zone.as_deref().or(self.scope.namespace()),
+        );
         let resources = Resources::read(hub, namespace, self.selector.as_deref()).await?;
         let mut inventory = Inventory::of(resources, host::clock().now());
         inventory.narrow(|object| self.scope.has(object));

@@ -11,6 +11,8 @@ pub struct Name {
     pub kind: Option<Kind>,
     pub namespace: Option<String>,
     pub name: String,
+    /// Whether it was typed as `pr/NAME`, which is the name of a ProtectionRequest and never that of another request's VM.
+    is_request: bool,
 }
 
 impl FromStr for Name {
@@ -26,7 +28,11 @@ impl FromStr for Name {
                 return Err("expected NAME, KIND/NAME or KIND/NAMESPACE/NAME, with a kind of pg, vm, di, dg, drpc or plan".into());
             }
         };
+        let word = parts[0].to_lowercase();
         Ok(Self {
+            is_request: kind == Some(Kind::ProtectionRequest)
+                && namespace.is_none()
+                && word.starts_with("pr"),
             kind,
             namespace,
             name: name(last)?,
@@ -50,7 +56,7 @@ impl Name {
         let is = |namespace: &String, name: &String| {
             *name == self.name && self.namespace.as_ref().is_none_or(|own| own == namespace)
         };
-        let is_vm = object.vm.as_ref().is_some_and(|vm| is(&vm.0, &vm.1));
+        let is_vm = !self.is_request && object.vm.as_ref().is_some_and(|vm| is(&vm.0, &vm.1));
         self.kind.is_none_or(|kind| kind == object.kind)
             && (is_vm || is(&object.namespace, &object.name))
     }
@@ -59,6 +65,17 @@ impl Name {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_name_of_a_request_does_not_match_a_vm_of_that_name_in_another_namespace() {
+        let mut all = super::super::fixtures::group("shop", 2);
+        all[4]["spec"]["vmName"] = "vm-0".into();
+        all[4]["spec"]["vmNamespace"] = "wiki".into();
+        let inventory = super::super::fixtures::inventory(&all);
+        let find = |typed: &str| inventory.find(&typed.parse().unwrap()).ok();
+        assert_eq!(find("pr/vm-0").unwrap().reference, "vm/shop/vm-0");
+        assert!(find("vm/vm-0").is_none());
+    }
 
     #[test]
     fn a_first_part_that_is_no_kind_is_a_namespace() {
