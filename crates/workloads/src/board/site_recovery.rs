@@ -9,7 +9,7 @@ use farshore_site_recovery_api::conditions::group::FAILOVER_IN_PROGRESS;
 use farshore_site_recovery_api::conditions::replication::STALE;
 use farshore_site_recovery_api::conditions::request::{
     HELD_FOR_SNAPSHOTS, NODE_LOST, PROTECTED, RECOVERABLE, RESOURCE_MISSING, RESTART_REQUIRED,
-    RUNS_ON_BOTH_CLUSTERS, SHARED_STORAGE, SPLIT_BRAIN, SYNCED, UNREPLICATED_VOLUME,
+    RUNS_ON_BOTH_CLUSTERS, SHARED_STORAGE, SPLIT_BRAIN, SYNCED, UNPROTECTED, UNREPLICATED_VOLUME,
 };
 use farshore_site_recovery_api::conditions::zone::{
     HIGH_LATENCY, INSUFFICIENT_PERMISSIONS, LINK_HEALTHY, LINK_UNREACHABLE,
@@ -346,8 +346,11 @@ impl<'a> ZoneView<'a> {
             (Degraded | Failed, why) => Health::Warning.is(phase).by_any(why),
             (_, why) => Health::Busy.is(phase).by_any(why),
         };
+        let removal = unmet(conditions, &[UNPROTECTED])
+            .map(|waits| Health::Warning.is("Removal pending").by(waits));
+        let worst = [removal, self.by_sites(active)].into_iter().flatten();
         let verdict = harm
-            .or_else(|| self.by_sites(active))
+            .or(worst.min_by_key(|verdict| verdict.health))
             .or_else(lost_node)
             .unwrap_or_else(own);
         let exposure = exposure(
