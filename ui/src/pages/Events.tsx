@@ -4,16 +4,17 @@ import { useBoard } from "../api/board";
 import { Tick } from "../parts/Field";
 import { byId, Listing } from "../parts/Listing";
 import { Message } from "../parts/Message";
-import { Screen } from "../parts/Screen";
+import { Screen, Section } from "../parts/Screen";
 import { Ago } from "../parts/Time";
 import { State } from "../parts/Verdict";
 import { newestFirst } from "../subjects";
+import { concerns, Findings } from "../tables/Findings";
 
 export function Events() {
   const [warnings, setWarnings] = useState(false);
   const about = useSearchParams()[0].get("about");
   const events = useBoard().events.filter(
-    (event) => (event.warning || !warnings) && (!about || event.object.includes(` ${about}`)),
+    (event) => (event.warning || !warnings) && (!about || concerns(event, about)),
   );
   return (
     <Screen
@@ -21,7 +22,8 @@ export function Events() {
       about="The 300 most recent events on the hub. Kubernetes keeps an event for about an hour."
       actions={<Tick label="Only warnings" value={warnings} onChange={setWarnings} />}
     >
-      <div>
+      <Findings of={about} />
+      <Section title="Recent events">
         <Listing
           of="events"
           rows={newestFirst(events, (event) => event.time)}
@@ -35,7 +37,7 @@ export function Events() {
             Message: (event) => <Message text={event.message} />,
           }}
         />
-      </div>
+      </Section>
     </Screen>
   );
 }

@@ -4,6 +4,7 @@ import { byId, Listing } from "../parts/Listing";
 import { Facts, Screen, Section } from "../parts/Screen";
 import { Verdict } from "../parts/Verdict";
 import { ENGINES, worstFirst } from "../subjects";
+import { Findings } from "../tables/Findings";
 import { Named } from "../tables/Subjects";
 
 export function Clusters({ of }: { of: Schema["Pair"][] }) {
@@ -23,6 +24,22 @@ export function Clusters({ of }: { of: Schema["Pair"][] }) {
   );
 }
 
+export function Links({ of }: { of: Schema["Pair"][] }) {
+  return (
+    <Listing
+      of="links"
+      rows={worstFirst(of.map((pair) => ({ ...pair, verdict: pair.link })))}
+      id={byId}
+      columns={{
+        Between: (pair) => pair.sites.map((site) => site.name).join(" and "),
+        State: (pair) => <Verdict verdict={pair.link} />,
+        "Zone or policy": (pair) => <Named id={pair.id} />,
+        Engine: (pair) => ENGINES[pair.engine],
+      }}
+    />
+  );
+}
+
 export function Health() {
   const { board, engines } = useLive();
   const pairs = board?.pairs ?? [];
@@ -33,17 +50,7 @@ export function Health() {
         <Clusters of={pairs} />
       </Section>
       <Section title="Links">
-        <Listing
-          of="links"
-          rows={worstFirst(pairs.map((pair) => ({ ...pair, verdict: pair.link })))}
-          id={byId}
-          columns={{
-            Between: (pair) => pair.sites.map((site) => site.name).join(" and "),
-            State: (pair) => <Verdict verdict={pair.link} />,
-            "Zone or policy": (pair) => <Named id={pair.id} />,
-            Engine: (pair) => ENGINES[pair.engine],
-          }}
-        />
+        <Links of={pairs} />
       </Section>
       <Section title="Operators on the hub">
         <Listing
@@ -59,6 +66,7 @@ export function Health() {
           }}
         />
       </Section>
+      <Findings />
     </Screen>
   );
 }

@@ -5,21 +5,29 @@ import { Select } from "../parts/Field";
 import { byId, Listing } from "../parts/Listing";
 import { RpoChart } from "../parts/RpoChart";
 import { Screen, Section } from "../parts/Screen";
-import { Exposure, State } from "../parts/Verdict";
+import { Exposure, Verdict } from "../parts/Verdict";
 import { ENGINES, subjects, worstFirst } from "../subjects";
+import { Findings } from "../tables/Findings";
 import { Named } from "../tables/Subjects";
 import { bytes, duration } from "../units";
+import { Links } from "./Health";
 
 export function Replication() {
   const board = useBoard();
   const charted = worstFirst([...board.groups, ...board.instances]);
   const [chosen, choose] = useState(charted[0]?.id);
   const shown = charted.find((one) => one.id === chosen) ?? charted[0];
+  const faulty = board.pairs.filter((pair) => pair.link.health !== "ok");
   return (
     <Screen
       title="Replication"
       about="How far the replicas lag. The RPO is the span of writes that a disaster would lose."
     >
+      {faulty.length > 0 && (
+        <Section title="Links that are not healthy">
+          <Links of={faulty} />
+        </Section>
+      )}
       {shown && (
         <Section title="RPO over time">
           <div className="inline-form">
@@ -42,13 +50,14 @@ export function Replication() {
           columns={{
             Name: (row) => <Named id={row.id} />,
             Engine: (row) => ENGINES[row.engine],
-            State: (row) => <State verdict={row.verdict} />,
+            State: (row) => <Verdict verdict={row.verdict} />,
             "Data at risk": (row) => <Exposure of={row} />,
             "RPO target": (row) => ("members" in row ? duration(row.rpoTargetSeconds) : null),
             "Out of sync": (row) => ("members" in row ? bytes(row.outOfSyncBytes) : null),
           }}
         />
       </Section>
+      <Findings />
       {board.vms.length > 0 && (
         <Section title="Disks">
           <Disks of={board.vms} />

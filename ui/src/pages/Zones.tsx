@@ -5,6 +5,7 @@ import { Conditions, Facts, Missing, Screen, Section, useNamed } from "../parts/
 import { SiteMap } from "../parts/SiteMap";
 import { Verdict } from "../parts/Verdict";
 import { subjects, worstFirst } from "../subjects";
+import { Findings } from "../tables/Findings";
 import { Named, Subjects } from "../tables/Subjects";
 import { duration, moment } from "../units";
 import { Clusters } from "./Health";
@@ -54,6 +55,7 @@ export function ZonePage() {
         <SiteMap pairs={pairs} subjects={own} />
         <Clusters of={pairs} />
       </Section>
+      <Findings of={zone.id} />
       <Section title="Protected workloads">
         <Subjects of="protected workloads" perPage={10} rows={own} />
       </Section>

@@ -1,4 +1,5 @@
 import type { Schema } from "../api/client";
+import { few } from "../units";
 import { useSecond } from "./Time";
 import { Verdict } from "./Verdict";
 
@@ -21,6 +22,9 @@ export function Witness({ of }: { of: Schema["Witness"] }) {
         {of.automatic ? `Fails over by itself after ${of.holdDownSeconds} s.` : "You start each failover."}
         {percent !== null && ` Armed ${percent} % of the time.`}
       </div>
+      {of.vmsToRestart.length > 0 && (
+        <div>Restart {few(of.vmsToRestart)}. Until then, a pause also hangs the VM's console and probes.</div>
+      )}
     </>
   );
 }
