@@ -227,7 +227,7 @@ test("an open page tells that a site has died, and moves the group away", async 
   await page.getByText("Cluster east is unreachable").first().waitFor({ timeout: 180_000 });
   figure("from the loss of a site to the alarm", `${((Date.now() - died) / 1000).toFixed(1)} s`);
   await expect(shop).toContainText("Site unreachable");
-  await expect(page.getByRole("img", { name: /east: Unreachable.*0 of 3 disks connected/ })).toBeVisible();
+  await expect(page.getByRole("img", { name: /east: Unreachable.*Link: Unknown/ })).toBeVisible();
 
   await page.getByRole("button", { name: "Fail over: shop" }).click();
   await expect(page.getByRole("radio", { name: "Unplanned" })).toBeChecked();
@@ -266,6 +266,18 @@ test("the checks of an open group's page follow a cut link, each with its cause 
   await page.getByRole("link", { name: "Open shop/db01" }).click();
   await expect(state(page)).toHaveText("Degraded");
   await page.goBack();
+  const group = page.url();
+  await row(page, "readiness checks", "Recoverable").getByRole("link", { name: "Read its events" }).click();
+  await expect(row(page, "problems", "db01").first()).toContainText("is not connected to its peer");
+  await expect(row(page, "events", "ProtectionRequest").first()).toBeVisible();
+  await look(page, "events-of-a-cut-link");
+  for (const name of ["Health", "Replication"]) {
+    await go(page, name);
+    await expect(row(page, "links", "metro")).toContainText(/Down.*The clusters do not reach each other/);
+    await look(page, `${name.toLowerCase()}-of-a-cut-link`);
+  }
+  await expect(row(page, "protected workloads", "shop")).toContainText(/Degraded.*is not connected to its peer/);
+  await page.goto(group);
   await lab.fault("link heal");
   await expect(row(page, "readiness checks", "Link")).toContainText("3 disks connected");
   await expect(state(page)).toHaveText("Protected");
@@ -322,6 +334,7 @@ test("a split brain shows what each side wrote, and the standby's data is kept",
   await confirm(page, "Keep the data of west", "shop");
   await expect(banner).toBeEmpty();
   expect(await runningOn("east")).toBe("");
+  await expect(state(page)).toHaveText("Stopped");
   await page.getByRole("button", { name: "Start the VMs" }).click();
   await confirm(page, "Start");
   await expect.poll(() => runningOn("east")).toMatch(BOTH);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::meta::path;
-use farshore_common::{conditions, words};
+use farshore_common::{conditions, doubt, words};
 use farshore_ramen_api::conditions::{
     AVAILABLE, PEER_READY, PROTECTED, RECOVERABLE, RUNS_ON_BOTH_SITES, STALLED, VALIDATED,
 };
@@ -14,6 +14,7 @@ use farshore_ramen_core::cluster::rejection;
 use farshore_ramen_core::drpc::describe_action;
 use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::conditions::zone::LINK_UNREACHABLE;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 
 use super::objects::{id, id_of, namespace_of};
@@ -216,7 +217,9 @@ fn pair(objects: &HubObjects, policy: &DRPolicy) -> Pair {
         }
         (_, "") => Health::Ok.is("Shared storage"),
         _ if let Some(fault) = link_fault(objects, policy) => fault,
-        (_, UNSCHEDULED) => Health::Ok.is("Scheduled by the storage"),
+        (_, UNSCHEDULED) => Health::Ok
+            .is("Scheduled by the storage")
+            .by_any(unseen_link(objects, policy)),
         (_, interval) => Health::Ok.is(format!("Every {interval}")),
     };
     Pair {
@@ -228,11 +231,23 @@ fn pair(objects: &HubObjects, policy: &DRPolicy) -> Pair {
     }
 }
 
+fn applications<'a>(
+    objects: &'a HubObjects,
+    policy: &'a DRPolicy,
+) -> impl Iterator<Item = &'a DRPlacementControl> {
+    let all = objects.all::<DRPlacementControl>();
+    all.filter(|drpc| drpc.spec.dr_policy_ref.name == policy.metadata.name)
+}
+
+/// The doubt that the storage would report a broken link.
+fn unseen_link<'a>(objects: &'a HubObjects, policy: &'a DRPolicy) -> Option<&'a Condition> {
+    let mut doubts = applications(objects, policy).filter_map(|drpc| drpc.condition(RECOVERABLE));
+    doubts.find(|found| found.reason == doubt::Kind::UnseenLink.as_str())
+}
+
 /// Only the storage knows its link. So its errors count, and for want of those the report of a zone between the same clusters.
 fn link_fault(objects: &HubObjects, policy: &DRPolicy) -> Option<Verdict> {
-    let applications = objects.all::<DRPlacementControl>();
-    let mut own = applications.filter(|drpc| drpc.spec.dr_policy_ref.name == policy.metadata.name);
-    let error = own.find_map(|drpc| {
+    let error = applications(objects, policy).find_map(|drpc| {
         let all = &drpc.status.as_ref()?.conditions;
         // Each of these makes Protected False for a cause that is not the link.
         let lacks_more = unmet(all, &[AVAILABLE, PEER_READY]).is_some()
