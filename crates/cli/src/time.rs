@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use farshore_common::time;
-pub use farshore_common::time::duration;
+pub use farshore_common::time::{duration, short};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -31,15 +31,6 @@ pub fn within(flag: &str, value: Duration, min: &str, max: &str) -> anyhow::Resu
         return Err(Exit::Refused.because(format!("{flag} must be between {min} and {max}")));
     }
     Ok(value.as_secs().try_into()?)
-}
-
-/// Seconds in the largest unit of which there are two, as kubectl shows ages.
-pub fn short(seconds: u64) -> String {
-    let mut units = [(86_400, 'd'), (3600, 'h'), (60, 'm')].into_iter();
-    let (size, unit) = units
-        .find(|(size, _)| seconds >= 2 * size)
-        .unwrap_or((1, 's'));
-    format!("{}{unit}", seconds / size)
 }
 
 /// Seconds since a moment; 0 for one that is yet to come.

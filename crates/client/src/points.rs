@@ -1,16 +1,13 @@
-//! The reads and writes for the decisions of [`farshore_workloads::points`].
+//! Reads one workload for [`farshore_workloads::points`], where the board would be too much or too old.
 
 use std::collections::BTreeSet;
 
-use farshore_common::{meta, object};
+use farshore_common::object;
 use farshore_site_recovery_api::restore_request::OrphanedPoints;
-use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
-use farshore_testudo_api::{DisasterConfig, DisasterPolicy};
-use farshore_workloads::points::schedule::{Change, Surroundings};
-use farshore_workloads::points::{Group, Restore, Route, Way, Workload, path};
-use kube::{Client, Resource};
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionZone};
+use farshore_workloads::points::{Group, Workload, path};
+use kube::Client;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 
 use crate::rest;
 
@@ -71,71 +68,4 @@ pub async fn read(hub: &Client, id: &str) -> kube::Result<Option<Workload>> {
         object,
         orphaned,
     }))))
-}
-
-/// Finds out whether a restore replaces data or creates VMs.
-pub async fn route(hub: &Client, workload: &Workload, asked: Restore<'_>) -> kube::Result<Route> {
-    let Workload::ProtectionGroup(group) = workload else {
-        return Ok(Route::new(Way::Replace, asked));
-    };
-    let requests = list_if_allowed(
-        hub,
-        &rest::collection::<ProtectionRequest>(&group.namespace),
-    )
-    .await?;
-    let Some(probe) = group.probe(asked, &requests) else {
-        return Ok(Route::new(Way::Create, asked));
-    };
-    let lines = match rest::warnings(hub, &rest::collection_of(&probe), &probe).await {
-        // A restore of the whole group must not depend on the permission to create RestoreRequests.
-        Err(kube::Error::Api(_)) if asked.vms.is_empty() => Vec::new(),
-        lines => lines?,
-    };
-    Ok(group.route(asked, &requests, &lines))
-}
-
-pub async fn surroundings(hub: &Client, workload: &Workload) -> kube::Result<Surroundings> {
-    let mut found = Surroundings::default();
-    match workload {
-        Workload::ProtectionGroup(own) => {
-            found.groups =
-                rest::list_as(hub, &rest::collection::<ProtectionGroup>(&own.namespace)).await?;
-            found.requests =
-                rest::list_as(hub, &rest::collection::<ProtectionRequest>(&own.namespace)).await?;
-        }
-        Workload::DisasterInstance(own) => {
-            let namespace = meta::namespace(&own.metadata);
-            found.policies =
-                rest::list_as(hub, &rest::collection::<DisasterPolicy>(namespace)).await?;
-            let configs: Vec<DisasterConfig> =
-                rest::list_as(hub, &DisasterConfig::url_path(&(), None)).await?;
-            found.config = meta::named(&configs, &own.spec.config).cloned();
-        }
-        Workload::Application => {}
-    }
-    Ok(found)
-}
-
-/// Fails unless the hub would accept all of a change.
-pub async fn check(hub: &Client, change: &Change) -> kube::Result<()> {
-    send(hub, change, "?dryRun=All").await.map(drop)
-}
-
-/// Returns the objects as they are afterwards, with the workload first.
-pub async fn apply(hub: &Client, change: &Change, manager: &str) -> kube::Result<Vec<Value>> {
-    send(hub, change, &format!("?fieldManager={manager}")).await
-}
-
-async fn send(hub: &Client, change: &Change, query: &str) -> kube::Result<Vec<Value>> {
-    let mut written = Vec::new();
-    if let Some(new) = &change.create {
-        written.push(rest::create(hub, &(rest::collection_of(new) + query), new).await?);
-    }
-    if let Some(patch) = &change.patch {
-        written.insert(
-            0,
-            rest::patch(hub, &(rest::path_of(patch) + query), patch).await?,
-        );
-    }
-    Ok(written)
 }

@@ -46,6 +46,15 @@ impl InvalidDuration {
     }
 }
 
+/// Seconds in the largest unit of which there are two, as kubectl shows ages.
+pub fn short(seconds: u64) -> String {
+    let mut units = [(86_400, 'd'), (3600, 'h'), (60, 'm')].into_iter();
+    let (size, unit) = units
+        .find(|(size, _)| seconds >= 2 * size)
+        .unwrap_or((1, 's'));
+    format!("{}{unit}", seconds / size)
+}
+
 /// Text that is copied from the console has no-break spaces.
 fn with_plain_spaces(text: &str) -> String {
     Vec::from_iter(text.split_whitespace()).join(" ")

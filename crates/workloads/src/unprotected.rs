@@ -30,6 +30,12 @@ const OWN: [&str; 9] = [
     "velero",
 ];
 
+/// Whether a namespace is the platform's or Farshore's own.
+pub(crate) fn is_reserved(namespace: &str) -> bool {
+    let mut patterns = SYSTEM.iter().chain(&OWN);
+    namespace == "default" || patterns.any(|pattern| fits(pattern, namespace))
+}
+
 /// What a cluster holds that could be protected.
 #[derive(Default)]
 pub struct Contents {

@@ -1,25 +1,29 @@
-//! `pgctl test`.
+//! The test failovers of a group of VMs, for both CLIs.
 
 use std::time::Duration;
 
-use farshore_common::{conditions, words};
-use farshore_site_recovery_api::conditions::test::{
-    COMPLETE, FAILED, GUESTS_SEEN, STARTED, VERIFIED,
-};
-use farshore_site_recovery_api::test_failover::{NetworkIsolation, TestPhase};
-use farshore_site_recovery_api::{ProtectionGroup, TestFailover, restore};
+use farshore_client::operations::{Proposer, Sender};
+use farshore_client::{requester, rest};
+use farshore_common::words;
+use farshore_site_recovery_api::{ProtectionGroup, TestFailover};
+use farshore_workloads::action::Action;
+use farshore_workloads::board::Board;
+use farshore_workloads::board::objects::id_of;
+use farshore_workloads::propose::clean_up::CleanUp;
+use farshore_workloads::propose::test::Test;
+use farshore_workloads::propose::{Intent, Proposal};
 use kube::ResourceExt;
-use serde_json::json;
 
 use super::failover_status::{find, has_ended, vm_lines};
 use super::options::WaitOptions;
-use super::session::{Hub, Session, age, draft, met, title, unmet};
-use crate::cluster::name;
+use super::session::{Hub, Session, age, title};
+use super::spelling;
+use crate::cluster::{host, name};
+use crate::exit::Exit;
+use crate::resources::Resources;
 use crate::table::cell;
 use crate::time;
 use crate::wait::{self, Line, line};
-
-const DEFAULT_TTL: Duration = Duration::from_secs(3600);
 
 #[derive(clap::Subcommand)]
 pub enum Verb {
@@ -62,129 +66,114 @@ pub struct TestRef {
     waiting: WaitOptions,
 }
 
-fn phase(test: &TestFailover) -> TestPhase {
-    test.status
-        .as_ref()
-        .and_then(|s| s.phase)
-        .unwrap_or(TestPhase::Pending)
-}
-
-fn failure(test: &TestFailover) -> Option<String> {
-    let all = &test.status.as_ref()?.conditions;
-    met(all, FAILED).or(conditions::get(all, VERIFIED)
-        .filter(|c| c.status == "False")
-        .map(|c| c.message.clone()))
-}
-
 fn lines(test: &TestFailover) -> Vec<Line> {
-    let status = test.status.clone().unwrap_or_default();
-    let all = &status.conditions;
-    let why = failure(test)
-        .or(unmet(all, COMPLETE))
-        .or(unmet(all, STARTED))
-        .or(unmet(all, VERIFIED));
-    let mut lines = vec![line(&title(test), phase(test).as_str(), why)];
-    if !has_ended(test) {
-        lines.extend(vm_lines(test));
+    let outcome = test.outcome();
+    let has_result = outcome.end.is_some();
+    let mut lines = vec![line(&title(test), outcome.state, outcome.message)];
+    if has_ended(test) {
+        return lines;
     }
-    if test.spec.start_vms && conditions::is_true(all, STARTED) && !status.has_seen_guests() {
-        let why = unmet(all, GUESTS_SEEN);
-        lines.push(line("Result:", "Powered on", why));
-    }
-    if phase(test) == TestPhase::Running {
-        lines.push(
-            format!(
-                "The test VMs run in namespace {} on {} until {}.",
-                cell(status.test_namespace),
-                cell(status.target_cluster),
-                cell(status.expiry_time.map(|at| words::moment(at.0)))
-            )
-            .into(),
+    lines.extend(vm_lines(test));
+    if has_result && test.has_started() && !test.spec.cleanup {
+        let status = test.status.clone().unwrap_or_default();
+        let place = format!(
+            "The test VMs run in namespace {} on {} until {}.",
+            cell(status.test_namespace),
+            cell(status.target_cluster),
+            cell(status.expiry_time.map(|at| words::moment(at.0)))
         );
+        lines.push(place.into());
     }
     lines
 }
 
-/// Prints a test. With `--wait` that is when its VMs run, and a failure is an error.
+/// Prints a test. With `--wait` that is when it has its result, and a failure is an error.
 pub async fn report(hub: &Hub, test: TestFailover, waiting: WaitOptions) -> anyhow::Result<()> {
-    let again = format!("test status {} --wait", test.name_any());
-    let poll = |it: &TestFailover| (lines(it), has_ended(it) || phase(it) == TestPhase::Running);
+    let again = hub.following(&test);
+    let poll = |test: &TestFailover| (lines(test), test.outcome().end.is_some());
     let test = hub.follow(test, waiting, &again, poll).await?;
     hub.print(&test, &wait::text(lines(&test)))?;
-    match failure(&test) {
-        Some(why) if waiting.wait => anyhow::bail!("the test failover failed: {why}"),
-        _ => Ok(()),
+    let outcome = test.outcome();
+    if waiting.wait && !outcome.has_succeeded() {
+        let why = outcome.message.unwrap_or_default();
+        anyhow::bail!("the test failover failed: {why}");
     }
+    Ok(())
 }
 
-/// Removes the test VMs of a test, or of a group's latest one.
-pub async fn clean_up(session: &Session, name: &str, waiting: WaitOptions) -> anyhow::Result<()> {
-    let test: TestFailover = find(session, "test", Some(name)).await?;
-    let test = session.set(&test, json!({ "cleanup": true })).await?;
-    let again = format!("test cleanup {} --wait", test.name_any());
-    let poll = |it: &TestFailover| (lines(it), has_ended(it));
-    let test = session.follow(test, waiting, &again, poll).await?;
-    match has_ended(&test) {
-        true => session.done(&test, "cleaned up"),
-        false => session.done(&test, "is being cleaned up"),
+/// Prints a test whose cleanup was requested. With `--wait` that is when its VMs are gone.
+pub async fn report_cleanup(
+    hub: &Hub,
+    test: TestFailover,
+    waiting: WaitOptions,
+) -> anyhow::Result<()> {
+    let again = if hub.is_dr() {
+        format!("test tf/{} --cleanup --wait", test.name_any())
+    } else {
+        format!("test cleanup {} --wait", test.name_any())
+    };
+    let poll = |test: &TestFailover| {
+        let outcome = test.cleanup_outcome();
+        let head = line(&title(test), outcome.state, outcome.message);
+        (vec![head], outcome.end.is_some())
+    };
+    let test = hub.follow(test, waiting, &again, poll).await?;
+    if test.cleanup_outcome().end.is_some() {
+        return hub.done(&test, "cleaned up");
     }
+    hub.done(&test, "is being cleaned up")
+}
+
+/// Sends the proposal of a group's test or of its cleanup, and returns that test. `hub` is within the group's zone.
+pub async fn send(hub: &Hub, proposal: &Proposal) -> anyhow::Result<TestFailover> {
+    if let Some(blocker) = proposal.blockers.first() {
+        let why = spelling::blocker(blocker, &|action: &Action| hub.spell(action));
+        return Err(Exit::from(blocker.kind).because(why));
+    }
+    hub.warn(&proposal.warnings);
+    let client = &hub.cluster.client;
+    let user = requester::name(client).await;
+    let sender = Sender {
+        hub: client,
+        manager: if hub.is_dr() { "kubectl-dr" } else { "pgctl" },
+        user: user.as_deref(),
+        now: host::clock().now(),
+    };
+    let sent = sender.send(&proposal.writes).await;
+    let test = sent.map_err(|unsent| unsent.error)?.pop();
+    Ok(rest::typed(
+        test.map(|sent| sent.object).unwrap_or_default(),
+    )?)
+}
+
+async fn propose(session: &Session, intent: &Intent) -> anyhow::Result<Proposal> {
+    let resources = Resources::read(&session.cluster, Some(&session.namespace), None).await?;
+    let now = host::clock().now();
+    let proposer = Proposer {
+        hub: &session.cluster.client,
+        objects: &resources.objects,
+        board: &Board::of(&resources.objects, now),
+        now,
+    };
+    Ok(proposer.propose(intent).await)
 }
 
 impl TestOptions {
     /// Whether any of these flags was given.
     pub fn is_given(&self) -> bool {
-        self.limits_copy() || self.no_isolation
+        self.ttl.is_some() || !self.vms.is_empty() || self.no_isolation
     }
 
-    /// Whether `--ttl` or `--vms` was given.
-    pub fn limits_copy(&self) -> bool {
-        self.ttl.is_some() || !self.vms.is_empty()
-    }
-
-    /// Whether `--vms` was given.
-    pub fn names_vms(&self) -> bool {
-        !self.vms.is_empty()
-    }
-
-    /// `--ttl` or its default. Fails if it is out of range.
-    pub fn ttl_seconds(&self) -> anyhow::Result<i32> {
-        time::within("--ttl", self.ttl.unwrap_or(DEFAULT_TTL), "1m", "7d")
-    }
-
-    /// The names in `--vms` that are none of the group's `members`, a sentence each. The webhook does not check them.
-    pub fn unknown_vms(&self, members: &[&str]) -> Vec<String> {
-        let unknown = self.vms.iter().filter(|vm| !members.contains(&vm.as_str()));
-        let why = |vm: &String| {
-            format!(
-                "The group has no VM {vm} {}.",
-                farshore_common::spelling::choices(vm, members)
-            )
-        };
-        unknown.map(why).collect()
-    }
-
-    /// The test of a group, or of one of its recovery points. It is not created yet.
-    pub async fn request(
-        &self,
-        session: &Session,
-        group: &str,
-        point: Option<&str>,
-    ) -> anyhow::Result<TestFailover> {
-        session.get::<ProtectionGroup>(group).await?;
-        let ttl = self.ttl_seconds()?;
-        let mut spec = json!({
-            "protectionGroupRef": { "name": group }, "ttlSeconds": ttl, "vmNames": self.vms,
-        });
-        if self.no_isolation {
-            spec["networkIsolation"] = json!(NetworkIsolation::None);
-        }
-        let mut metadata = json!({ "generateName": format!("{group}-test-") });
-        if let Some(point) = point {
-            // As in a restore, the annotation repeats the field.
-            metadata["annotations"][restore::POINT] = json!(point);
-            spec["point"] = json!(point);
-        }
-        Ok(draft(&session.namespace, metadata, spec)?)
+    /// The test of the workload with this id. Fails if `--ttl` is out of range.
+    pub fn test(&self, id: &str) -> anyhow::Result<Test> {
+        let seconds = |ttl| time::within("--ttl", ttl, "1m", "7d");
+        Ok(Test {
+            id: id.into(),
+            no_isolation: self.no_isolation,
+            ttl_seconds: self.ttl.map(seconds).transpose()?,
+            vms: self.vms.clone(),
+            ..Test::default()
+        })
     }
 }
 
@@ -196,8 +185,10 @@ impl Verb {
                 options,
                 waiting,
             } => {
-                let test = options.request(session, &group, None).await?;
-                report(session, session.submit(&test).await?, waiting).await
+                let group: ProtectionGroup = session.get(&group).await?;
+                let intent = Intent::Test(options.test(&id_of(&group))?);
+                let test = send(session, &propose(session, &intent).await?).await?;
+                report(session, test, waiting).await
             }
             Self::Status(TestRef { name, waiting }) => {
                 report(session, find(session, "test", Some(&name)).await?, waiting).await
@@ -210,14 +201,19 @@ impl Verb {
                     vec![
                         test.name_any(),
                         test.spec.protection_group_ref.name.clone(),
-                        phase(test).to_string(),
+                        test.phase().to_string(),
                         cell(status.target_cluster),
                         age(test),
                         cell(status.test_namespace),
                     ]
                 },
             ),
-            Self::Cleanup(TestRef { name, waiting }) => clean_up(session, &name, waiting).await,
+            Self::Cleanup(TestRef { name, waiting }) => {
+                let test: TestFailover = find(session, "test", Some(&name)).await?;
+                let intent = Intent::CleanUp(CleanUp { id: id_of(&test) });
+                let test = send(session, &propose(session, &intent).await?).await?;
+                report_cleanup(session, test, waiting).await
+            }
         }
     }
 }

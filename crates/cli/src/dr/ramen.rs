@@ -6,8 +6,7 @@ use farshore_ramen_api::conditions::CONSENT_NEEDED;
 use farshore_ramen_api::meta::annotations::{ACCEPT_DATA_LOSS, SCHEDULING_DISABLED};
 
 use farshore_common::{conditions, meta, object, spelling, words};
-use farshore_ramen_api::test::{NetworkIsolation, refusal};
-use farshore_ramen_api::{Action, DRPlacementControl, DRPolicy, DRTest};
+use farshore_ramen_api::{Action, DRPlacementControl, DRPolicy};
 use farshore_ramen_core::drpc::is_removed_by_user;
 use farshore_workloads::assess::ramen::{self, Request};
 use farshore_workloads::board::objects::id_of;
@@ -15,12 +14,9 @@ use serde_json::{Value, json};
 
 use super::inventory::Inventory;
 use super::object::{Kind, Object};
-use super::proposal::{Proposal, Write, generated, manifest, same};
+use super::proposal::{Proposal, Write, manifest};
 use crate::cluster::host;
-use crate::commands::session::Hub;
-use crate::commands::test_failover::TestOptions;
 use crate::exit::Exit;
-use crate::rest;
 
 /// The ids of an application and of the others of its global group, whatever the flags select.
 pub fn members(inventory: &Inventory, object: &Object) -> Vec<String> {
@@ -116,75 +112,6 @@ pub fn home(inventory: &Inventory, object: &Object) -> Option<String> {
         _ if moves % 2 == 1 => object.standby_cluster.clone(),
         _ => object.active_cluster.clone(),
     }
-}
-
-/// A new DRTest.
-pub async fn test(
-    hub: &Hub,
-    object: &Object,
-    drpc: &DRPlacementControl,
-    options: &TestOptions,
-) -> anyhow::Result<Proposal> {
-    let (name, client) = (&object.reference, &hub.cluster.client);
-    let mut proposal = Proposal::new(name, format!("Test {name}"));
-    if let Some(why) = refusal(drpc) {
-        return Ok(proposal.blocked(why));
-    }
-    let standby = object.standby_cluster.as_deref().unwrap_or("the standby");
-    proposal.steps.push(format!(
-        "Clone its latest snapshots into new namespaces on {standby}."
-    ));
-    let start = match drpc.spec.kube_object_protection {
-        Some(_) => "Restore its captured resources there, and wait until the pods are ready.",
-        None => "Start no workload, because its resources are not captured (volumes only).",
-    };
-    proposal.steps.push(start.into());
-    let mut spec = json!({ "drpcName": object.name });
-    let warning = if options.no_isolation {
-        spec["networkIsolation"] = json!(NetworkIsolation::None);
-        "The copy is not isolated, and can reach production."
-    } else {
-        "The copy is isolated only if the cluster enforces NetworkPolicies."
-    };
-    proposal.warnings.push(warning.into());
-    if options.ttl.is_some() {
-        spec["ttlSeconds"] = options.ttl_seconds()?.into();
-    }
-    let test = manifest::<DRTest>(generated(&object.namespace, &object.name, "test"), spec);
-    // So that --dry-run fails where the real request would, as without the permission.
-    let warnings = rest::warnings(client, &rest::collection_of(&test), &test).await?;
-    proposal.warnings.extend(warnings);
-    proposal.writes.push(Write::Create(test));
-    Ok(proposal)
-}
-
-/// Removes the copies of an application's tests, or of one test.
-pub async fn end_tests(hub: &Hub, object: &Object) -> anyhow::Result<Proposal> {
-    let name = &object.reference;
-    let mut proposal = Proposal::new(name, format!("Clean up the test of {name}"));
-    // The inventory may lack DRTests that it could not read, and those must not count as absent here.
-    let path = rest::collection::<DRTest>(&object.namespace);
-    let all: Vec<DRTest> = rest::list_as(&hub.cluster.client, &path).await?;
-    for test in &all {
-        let own = meta::name(&test.metadata);
-        let is_meant = match object.kind {
-            Kind::DrTest => own == object.name,
-            _ => test.spec.drpc_name == object.name,
-        };
-        if is_meant && test.status.iter().all(|it| it.cleanup_time.is_none()) {
-            proposal.steps.push(format!(
-                "Remove the copy of drtest/{own}, and keep its result."
-            ));
-            proposal
-                .writes
-                .push(Write::Patch(same(test, json!({ "cleanup": true }))));
-        }
-    }
-    anyhow::ensure!(
-        !proposal.writes.is_empty(),
-        "{name} has no test to clean up"
-    );
-    Ok(proposal)
 }
 
 /// What `protect placement/NAME` was told.

@@ -1,25 +1,20 @@
 //! `kubectl dr restore`: makes a recovery point production, or creates VMs from it.
 
-use farshore_common::words;
-use farshore_plan_api::plan::Mode;
 use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::failover_request::FailoverType;
-use farshore_site_recovery_api::restore_request::CopyTarget;
-use farshore_workloads::assess::restore::assess;
-use farshore_workloads::points::{self, Way};
+use farshore_workloads::points;
+use farshore_workloads::propose::restore::{NewRestore, with_question};
 
 use super::context::Context;
 use super::name::Name;
 use super::object::{Kind, Object};
-use super::plans;
-use super::points::{PointOptions, describe, subject};
-use super::proposal::{Proposal, Submission, Write, generated, submit};
+use super::points::{PointOptions, refuse_missing, subject};
+use super::submit::{Submission, proposer, submit};
 use crate::commands::options::WaitOptions;
 use crate::commands::session::Hub;
 use crate::commands::{failover, run};
 use crate::exit::Exit;
 use crate::output::Confirmation;
-use crate::rest;
 
 #[derive(clap::Args)]
 pub struct Restore {
@@ -32,8 +27,12 @@ pub struct Restore {
     #[arg(long = "vm", alias = "vms", value_name = "NAMESPACE/NAME", value_delimiter = ',', value_parser = points::parse_vm)]
     vms: Vec<VmRef>,
     /// Create a copy of one VM under this name; production keeps running
-    #[arg(long = "as", value_name = "[NAMESPACE/]NAME", value_parser = points::parse_copy, conflicts_with = "skip_undo_point")]
-    copy: Option<CopyTarget>,
+    #[arg(
+        long = "as",
+        value_name = "[NAMESPACE/]NAME",
+        conflicts_with = "skip_undo_point"
+    )]
+    copy: Option<String>,
     /// `planned` needs both sites; `unplanned` needs only the point's
     #[arg(long = "type", value_name = "TYPE", value_parser = failover::kind(), default_value = "planned")]
     kind: FailoverType,
@@ -64,7 +63,7 @@ pub struct Restore {
 impl Restore {
     pub async fn run(mut self, cx: &Context) -> anyhow::Result<()> {
         let (hub, inventory) = (&cx.hub, cx.read().await?);
-        let named = subject::find(cx, &inventory, &self.name).await?;
+        let named = subject::find(cx, &inventory, &self.name)?;
         let object = match (&named.vm, inventory.parent(&named)) {
             (Some((namespace, name)), Some(group)) => {
                 let vm = VmRef::new(namespace, name);
@@ -79,65 +78,26 @@ impl Restore {
         if object.kind == Kind::RecoveryPlan {
             return self.run_plan(hub, object).await;
         }
-        let name = &object.reference;
-        let Some((workload, point)) = self.selection.select(hub, object, &self.vms).await? else {
+        subject::require_points(object)?;
+        let Some(point) = self.selection.selection() else {
             let why = "select a recovery point with --point or --before";
-            return Err(hub.error(Exit::Usage, why, &format!("points {name}")));
+            return Err(hub.error(Exit::Usage, why, &format!("points {}", object.reference)));
         };
-        let asked = points::Restore {
-            point: &point,
-            planned: self.kind == FailoverType::Planned,
+        let asked = NewRestore {
+            unplanned: self.kind == FailoverType::Unplanned,
             force: self.force,
             skip_undo_point: self.skip_undo_point,
             stay: self.stay,
-            reason: self.reason.as_deref(),
-            vms: &self.vms,
-            copy: self.copy.as_ref(),
+            reason: self.reason,
+            vms: self.vms.iter().map(ToString::to_string).collect(),
+            copy: self.copy,
+            ..NewRestore::new(&object.id, point)
         };
-        let route = farshore_client::points::route(&hub.cluster.client, &workload, asked).await?;
-        let way = route.way;
-        let asked = points::Restore {
-            vms: &route.vms,
-            ..asked
-        };
-        let request = workload.restore(
-            asked,
-            way,
-            generated(&object.namespace, &object.name, "restore"),
-        );
-        let request = request.map_err(|why| Exit::Usage.because(why))?;
-        let lines = rest::warnings(
-            &hub.cluster.client,
-            &rest::collection_of(&request),
-            &request,
-        )
-        .await?;
-        let found = assess(
-            &workload,
-            asked,
-            way,
-            &lines,
-            &inventory.board.unusable(&object.pair),
-        );
-
-        let (title, question) = wording(name, asked, way);
-        let mut proposal = Proposal::new(name, title);
-        proposal.steps.clone_from(&found.steps);
-        proposal.add(name, &found);
-        proposal.warnings.extend(route.warning.clone());
-        proposal.next = route
-            .warning
-            .clone()
-            .map(|it| (format!("points {name}"), it));
+        let decided = proposer(hub, &inventory).decide(|cx| with_question(cx, &asked));
+        let (mut proposal, question) = decided.await;
+        refuse_missing(&mut proposal);
         if self.skip_preview {
-            proposal.warnings.append(&mut proposal.blockers);
-        }
-        proposal.writes.push(Write::Create(request));
-        if way == Way::Replace {
-            let undo = "If there is a new point with the reason BeforeRestore, it undoes this.";
-            proposal.next = (self.waiting.wait && !self.skip_undo_point)
-                .then(|| (format!("points {name}"), undo.into()));
-            plans::warn_of_bypassed(&inventory, &[object], Mode::Restore);
+            proposal.overrule_forecasts();
         }
         let how = Submission {
             question,
@@ -146,7 +106,7 @@ impl Restore {
             dry_run: self.dry_run,
             skips_blocked: false,
         };
-        submit(hub, &[proposal], how).await
+        submit(hub, &inventory, &[proposal], how).await
     }
 
     async fn run_plan(self, hub: &Hub, plan: &Object) -> anyhow::Result<()> {
@@ -171,33 +131,5 @@ impl Restore {
             waiting: self.waiting,
         };
         start.run(&hub.within(&plan.namespace)).await
-    }
-}
-
-/// The title of the preview, and the question if anything is at risk.
-fn wording(name: &str, asked: points::Restore, way: Way) -> (String, Option<String>) {
-    let (site, point) = (&asked.point.site, describe(asked.point));
-    let what = match asked.vms {
-        [] => name.into(),
-        vms => format!("VM {} of {name}", words::list_by(vms, ToString::to_string)),
-    };
-    match (way, asked.copy) {
-        (Way::Replace, _) => (
-            format!("Restore {what} on {site} to {point}"),
-            // The preview names any other VM that has to stop.
-            Some(format!(
-                "Stop {what}, and replace its data with point {}?",
-                asked.point.name
-            )),
-        ),
-        (Way::Create, Some(copy)) => (
-            format!("Copy {what} to {} on {site}, from {point}", copy.name),
-            None,
-        ),
-        (Way::Create, None) => (
-            format!("Recreate {what} on {site} from {point}"),
-            (!asked.planned || asked.force || asked.skip_undo_point)
-                .then(|| format!("Start the deleted VMs on {site}?")),
-        ),
     }
 }

@@ -1,19 +1,20 @@
 //! `kubectl dr test`: a test failover of Site Recovery or Ramen, a drill of Testudo, or a test run of a plan.
 
-use serde_json::json;
+use farshore_workloads::propose::Intent;
+use farshore_workloads::propose::clean_up::CleanUp;
 
 use super::context::Context;
+use super::inventory::Inventory;
 use super::name::Name;
-use super::object::Kind;
-use super::points::{PointOptions, describe};
-use super::proposal::{Proposal, Submission, Write, submit};
-use super::{ramen, testudo};
+use super::object::{Kind, Object};
+use super::points::{PointOptions, refuse_missing};
+use super::submit::{Submission, command, proposer, submit};
 use crate::commands::options::WaitOptions;
 use crate::commands::run;
-use crate::commands::test_failover::{TestOptions, clean_up, report};
+use crate::commands::session::Hub;
+use crate::commands::test_failover::{TestOptions, report, report_cleanup, send};
 use crate::exit::Exit;
 use crate::output::{self, Confirmation};
-use crate::rest;
 
 #[derive(clap::Args)]
 #[command(mut_args(|arg| match arg.get_id().as_str() {
@@ -48,139 +49,112 @@ pub struct Test {
 impl Test {
     pub async fn run(self, cx: &Context) -> anyhow::Result<()> {
         let (hub, inventory) = (&cx.hub, cx.read().await?);
-        let object = inventory.find_among(&self.name, |kind| kind < Kind::ProtectionRequest)?;
-        let (reference, name) = (&object.reference, object.name.clone());
-        let (confirmation, waiting) = (self.confirmation, self.waiting);
+        let object = inventory.find_among(&self.name, Kind::fails_over)?;
+        let (reference, id) = (&object.reference, object.id.clone());
+        let is_test = matches!(
+            object.kind,
+            Kind::TestFailover | Kind::DisasterDrill | Kind::DrTest
+        );
         let usage = |why: String| Err(Exit::Usage.because(why));
-        let selected = match object.kind {
-            Kind::RecoveryPlan => None,
-            _ => self.selection.select(hub, object, &[]).await?,
+        match object.kind {
+            Kind::RecoveryPlan => self.run_plan(hub, object).await,
+            Kind::ProtectionRequest => usage(format!(
+                "{reference} is tested with its group; name that, and select the VM with --vms"
+            )),
+            kind if self.cleanup && (is_test || kind.fails_over()) => {
+                let intent = Intent::CleanUp(CleanUp { id });
+                self.submit(hub, &inventory, object, &intent).await
+            }
+            kind if kind.fails_over() => {
+                let mut test = self.options.test(&id)?;
+                test.point = self.selection.selection();
+                self.submit(hub, &inventory, object, &Intent::Test(test))
+                    .await
+            }
+            _ => usage(format!(
+                "{reference} is an operation; name a group, an instance, a DRPC or a plan"
+            )),
+        }
+    }
+
+    async fn submit(
+        &self,
+        hub: &Hub,
+        inventory: &Inventory,
+        object: &Object,
+        intent: &Intent,
+    ) -> anyhow::Result<()> {
+        let mut proposal = proposer(hub, inventory).propose(intent).await;
+        refuse_missing(&mut proposal);
+        let question = self.options.no_isolation.then(|| {
+            let name = &object.reference;
+            format!("Start a copy of {name} that is not isolated, and can reach production?")
+        });
+        let is_of_vms = matches!(object.kind, Kind::ProtectionGroup | Kind::TestFailover);
+        if !is_of_vms || self.dry_run || !proposal.blockers.is_empty() {
+            // The result of a DRTest names that command.
+            if object.kind == Kind::Drpc && self.waiting.wait {
+                proposal.next = None;
+            }
+            let how = Submission {
+                question,
+                confirmation: self.confirmation,
+                waiting: self.waiting,
+                dry_run: self.dry_run,
+                skips_blocked: false,
+            };
+            return submit(hub, inventory, &[proposal], how).await;
+        }
+        // Scripts read the TestFailover itself, as they do from pgctl.
+        if self.selection.selection().is_some() {
+            output::note(&format!("{}.", proposal.title));
+        }
+        if let Some(question) = &question {
+            self.confirmation.ask(question)?;
+        }
+        let zone = hub.within(&object.namespace);
+        let test = send(&zone, &proposal).await?;
+        if self.cleanup {
+            return report_cleanup(&zone, test, self.waiting).await;
+        }
+        report(&zone, test, self.waiting).await?;
+        if let Some(next) = &proposal.next {
+            let command = command(hub, inventory, &next.action);
+            output::note(&format!("{} Run: {command}", next.purpose));
+        }
+        Ok(())
+    }
+
+    async fn run_plan(self, hub: &Hub, plan: &Object) -> anyhow::Result<()> {
+        if self.options.is_given() {
+            let why = "--ttl, --vms and --no-isolation apply only to the test of one workload";
+            return Err(Exit::Usage.because(why));
+        }
+        if self.cleanup {
+            let abort = hub.command(&format!("run abort {} -n {}", plan.name, plan.namespace));
+            return Err(Exit::Usage.because(format!(
+                "a plan's test cleans up by itself. To end it early, run: {abort}"
+            )));
+        }
+        let before = self.selection.for_plan()?;
+        // The points decide where they are tested.
+        let to = match before {
+            Some(_) => None,
+            None => plan.standby_cluster.clone(),
         };
-        let point = selected.as_ref().map(|(_, point)| point);
-        let point_name = point.map(|point| point.name.as_str());
-        let title = match point {
-            Some(point) => format!("Test {reference} from {}", describe(point)),
-            None => format!("Test {reference}"),
-        };
-        let proposal = match (object.kind, self.cleanup) {
-            (Kind::Drpc, false) if !self.options.names_vms() => {
-                let drpc = inventory.resource(object)?;
-                let mut test = ramen::test(hub, object, drpc, &self.options).await?;
-                // With --wait, the result names that command.
-                if !waiting.wait {
-                    let purpose = "The copy stays until it expires, unless you remove it.";
-                    test.next =
-                        Some((format!("test {reference} --cleanup --wait"), purpose.into()));
-                }
-                test
-            }
-            (Kind::Drpc | Kind::DrTest, true) => ramen::end_tests(hub, object).await?,
-            (Kind::ProtectionGroup, false) if self.dry_run => {
-                let zone = cx.zone_of(object).await?;
-                let test = self.options.request(&zone, &name, point_name).await?;
-                let test = json!(test);
-                let (client, path) = (&hub.cluster.client, rest::collection_of(&test));
-                let mut proposal = Proposal::new(reference, title);
-                proposal
-                    .steps
-                    .push("Start test VMs in a new namespace.".into());
-                proposal.warnings = rest::warnings(client, &path, &test).await?;
-                let vms = inventory.members(object).filter_map(|it| {
-                    inventory
-                        .resource::<farshore_site_recovery_api::ProtectionRequest>(it)
-                        .ok()
-                });
-                let vms = Vec::from_iter(vms.map(|it| it.spec.vm_name.as_str()));
-                // Without the permission to list requests, no member is known.
-                if !vms.is_empty() {
-                    proposal.blockers = self.options.unknown_vms(&vms);
-                }
-                proposal.writes.push(Write::Create(test));
-                proposal
-            }
-            (Kind::ProtectionGroup, false) => {
-                if point.is_some() {
-                    output::note(&format!("{title}."));
-                }
-                if self.options.no_isolation {
-                    confirmation.ask(&format!(
-                        "Start a copy of {reference} that is not isolated, and can reach production?"
-                    ))?;
-                }
-                let zone = cx.zone_of(object).await?;
-                let test = self.options.request(&zone, &name, point_name).await?;
-                report(&zone, zone.submit(&test).await?, waiting).await?;
-                let cleanup = hub.command(&format!("test {reference} --cleanup --wait"));
-                output::note(&format!(
-                    "To remove the test VMs before they expire, run: {cleanup}"
-                ));
-                return Ok(());
-            }
-            (Kind::ProtectionGroup | Kind::TestFailover, true) => {
-                return clean_up(&cx.zone_of(object).await?, &name, waiting).await;
-            }
-            (Kind::DisasterInstance | Kind::DisasterGroup, false)
-                if !self.options.limits_copy() =>
-            {
-                let mut drill =
-                    testudo::drill(hub, &inventory, object, point, self.options.no_isolation);
-                if let Some((workload, point)) = &selected {
-                    drill.warnings.extend(workload.notes(&point.name));
-                }
-                drill
-            }
-            _ if self.options.is_given() => {
-                return usage(
-                    "--vms applies only to a group of Site Recovery; --ttl also to a DRPC; --no-isolation to all but a plan".into(),
-                );
-            }
-            (Kind::RecoveryPlan, true) => {
-                let abort = hub.command(&format!("run abort {name} -n {}", object.namespace));
-                return usage(format!(
-                    "a plan's test cleans up by itself. To end it early, run: {abort}"
-                ));
-            }
-            (Kind::RecoveryPlan, false) => {
-                let before = self.selection.for_plan()?;
-                let start = run::Start {
-                    plan: name,
-                    mode: run::Kind::Test,
-                    to: object.standby_cluster.clone().filter(|_| before.is_none()),
-                    before,
-                    skip_undo_point: false,
-                    stay: false,
-                    force: false,
-                    reason: None,
-                    dry_run: self.dry_run,
-                    confirmation,
-                    waiting,
-                };
-                return start.run(&hub.within(&object.namespace)).await;
-            }
-            (Kind::DisasterInstance | Kind::DisasterGroup | Kind::DisasterDrill, true) => {
-                testudo::end_drills(&inventory, object)?
-            }
-            (Kind::ProtectionRequest, _) => {
-                return usage(format!(
-                    "{reference} is tested with its group; name that, and select the VM with --vms"
-                ));
-            }
-            _ => {
-                return usage(format!(
-                    "{reference} is an operation; name a group, an instance, a DRPC or a plan"
-                ));
-            }
-        };
-        let how = Submission {
-            question: self
-                .options
-                .no_isolation
-                .then(|| format!("Start a copy of {reference} that is not isolated?")),
-            confirmation,
-            waiting,
+        let start = run::Start {
+            plan: plan.name.clone(),
+            mode: run::Kind::Test,
+            to,
+            before,
+            skip_undo_point: false,
+            stay: false,
+            force: false,
+            reason: None,
             dry_run: self.dry_run,
-            skips_blocked: false,
+            confirmation: self.confirmation,
+            waiting: self.waiting,
         };
-        submit(hub, &[proposal], how).await
+        start.run(&hub.within(&plan.namespace)).await
     }
 }

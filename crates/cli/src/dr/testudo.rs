@@ -2,24 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::points::Point;
 use farshore_common::{meta, spelling, text, words};
-use farshore_testudo_api::drill::DrillState;
 use farshore_testudo_api::instance::DEFAULT_SCHEDULE;
-use farshore_testudo_api::operation::{NetworkIsolation, OperationType};
+use farshore_testudo_api::operation::OperationType;
 use farshore_testudo_api::policy::PolicyType;
-use farshore_testudo_api::{
-    DisasterConfig, DisasterDrill, DisasterInstance, DisasterOperation, DisasterPolicy,
-};
+use farshore_testudo_api::{DisasterConfig, DisasterInstance, DisasterOperation, DisasterPolicy};
 use farshore_workloads::assess::testudo::{Request, assess};
 use kube::Resource;
 use serde_json::{Value, json};
 
 use super::inventory::Inventory;
 use super::object::{Kind, Object};
-use super::points::describe;
-use super::proposal::{Proposal, Write, generated, manifest, same};
-use crate::commands::session::Hub;
+use super::proposal::{Proposal, Write, generated, manifest};
 use crate::exit::Exit;
 
 /// An instance, or the members of a group.
@@ -33,7 +27,7 @@ fn instances<'a>(
         .collect()
 }
 
-/// A new operation or drill of an instance or group. `what` becomes a part of its name.
+/// A new operation of an instance or group. `what` becomes a part of its name.
 fn request<K: Resource<DynamicType = ()>>(object: &Object, what: &str, mut spec: Value) -> Value {
     let field = match object.kind {
         Kind::DisasterGroup => "groupName",
@@ -346,92 +340,6 @@ pub fn protect(
     proposal
         .writes
         .push(Write::Create(manifest::<DisasterInstance>(metadata, spec)));
-    Ok(proposal)
-}
-
-pub fn drill(
-    hub: &Hub,
-    inventory: &Inventory,
-    object: &Object,
-    point: Option<&Point>,
-    no_isolation: bool,
-) -> Proposal {
-    let copy = |namespace: &String| {
-        let short: String = namespace.chars().take(57).collect();
-        (namespace.clone(), format!("{short}-drill"))
-    };
-    let mapping = BTreeMap::from_iter(object.protected_namespaces.iter().map(copy));
-    let (name, copies) = (
-        &object.reference,
-        words::list(&Vec::from_iter(mapping.values())),
-    );
-    let mut proposal = Proposal::new(name, format!("Test {name} with a drill"));
-    let standby = object.standby_cluster.as_deref().unwrap_or("the standby");
-    let standby = point.map_or(standby, |it| it.site.as_str());
-    let backups = point.map_or("its last backups".into(), describe);
-    proposal.steps.push(format!(
-        "Restore {backups} into {copies} on {standby}, and start that copy."
-    ));
-    let cleanup = format!("test {name} --cleanup --wait");
-    if let Some(open) = open_drills(inventory, object).first() {
-        let (open, cleanup) = (&open.reference, hub.command(&cleanup));
-        proposal
-            .blockers
-            .push(format!("{open} has not been cleaned up. Run: {cleanup}"));
-    }
-    let mut members = instances(inventory, object).into_iter();
-    let outdated = members.find_map(|(_, it)| it.outdated_operator(OperationType::Drill, false));
-    proposal.blockers.extend(outdated);
-    let spec = json!({ "namespaceMapping": mapping, "confirmed": true });
-    let mut drill = request::<DisasterDrill>(object, "drill", spec);
-    if let Some(point) = point {
-        drill["spec"]["point"] = json!(point.name);
-    }
-    let warning = if no_isolation {
-        drill["spec"]["networkIsolation"] = json!(NetworkIsolation::None);
-        "The copy is not isolated. It has the application's Secrets, and can reach production."
-    } else {
-        "The copy has the application's Secrets. It is isolated only if the cluster enforces NetworkPolicies."
-    };
-    proposal.warnings.push(warning.into());
-    proposal.writes = vec![Write::Create(drill)];
-    proposal.next = Some((cleanup, "The copy stays until you remove it.".into()));
-    proposal
-}
-
-/// The drills of an object, or that drill itself, that may still have namespaces.
-fn open_drills<'a>(inventory: &'a Inventory, object: &'a Object) -> Vec<&'a Object> {
-    let all = inventory.operations(object).chain([object]);
-
-    let is_open = |drill: &&Object| {
-        inventory
-            .resource::<DisasterDrill>(drill)
-            .is_ok_and(|drill| {
-                let state = drill.status.as_ref().and_then(|status| status.state);
-                state != Some(DrillState::CleanedUp) && !drill.spec.cleanup
-            })
-    };
-    all.filter(is_open).collect()
-}
-
-pub fn end_drills(inventory: &Inventory, object: &Object) -> anyhow::Result<Proposal> {
-    let name = &object.reference;
-    let mut proposal = Proposal::new(name, format!("Clean up the test of {name}"));
-    for open in open_drills(inventory, object) {
-        let drill: &DisasterDrill = inventory.resource(open)?;
-        let copies = words::list(&Vec::from_iter(drill.spec.namespace_mapping.values()));
-        proposal.steps.push(format!(
-            "Delete the namespaces of {}: {copies}.",
-            open.reference
-        ));
-        proposal
-            .writes
-            .push(Write::Patch(same(drill, json!({ "cleanup": true }))));
-    }
-    anyhow::ensure!(
-        !proposal.writes.is_empty(),
-        "{name} has no test to clean up"
-    );
     Ok(proposal)
 }
 

@@ -1,9 +1,8 @@
-//! Failovers and test failovers of Site Recovery.
+//! Failovers of Site Recovery.
 
 use farshore_site_recovery_api::failover_request::FailoverType;
 use farshore_site_recovery_api::meta::annotations::FAILBACK;
-use farshore_site_recovery_api::test_failover::NetworkIsolation;
-use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, TestFailover, names, restore};
+use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, names};
 use farshore_site_recovery_core::failover::plan::for_display;
 use farshore_workloads::assess::Severity;
 use farshore_workloads::assess::site_recovery::assess;
@@ -11,14 +10,12 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::Call;
 use super::endpoints::Written;
 use super::plan::{Plan, Planned, snapshot_if_ready};
-use super::{Call, points};
-use crate::error::{ApiError, Result};
-use farshore_workloads::board::objects::id_of;
-use farshore_workloads::board::operations::TESTED_SPEC;
+use crate::error::Result;
+use farshore_workloads::board::Board;
 use farshore_workloads::board::rows::{Group, Member};
-use farshore_workloads::board::{Board, tested_spec};
 
 /// A failover of a ProtectionGroup.
 #[derive(Deserialize, JsonSchema)]
@@ -37,18 +34,6 @@ pub struct Failover {
     failback: bool,
     /// The reason, recorded for audits.
     reason: Option<String>,
-}
-
-/// A test failover.
-#[derive(Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Test {
-    /// Seconds until the test is cleaned up automatically. Default: one hour.
-    ttl_seconds: Option<i32>,
-    /// Default: `Isolated`.
-    network_isolation: Option<NetworkIsolation>,
-    /// A recovery point to start instead of the present state.
-    point: Option<String>,
 }
 
 impl Failover {
@@ -177,30 +162,4 @@ pub async fn start(call: Call, asked: Failover) -> Result<Written> {
 pub async fn abort(call: Call) -> Result<Written> {
     let patch = json!({"spec": {"abort": true}});
     call.patch::<FailoverRequest>(patch).await
-}
-
-pub async fn start_test(call: Call, asked: Test) -> Result<Written> {
-    let group = call.name("group");
-    let tested: ProtectionGroup = call.get().await?;
-    let mut metadata = call.metadata(&format!("{group}-test"));
-    metadata["annotations"][TESTED_SPEC] = tested_spec(&tested.spec).into();
-    if let Some(point) = &asked.point {
-        points::find(&call, &id_of(&tested), point).await?;
-        metadata["annotations"][restore::POINT] = json!(point);
-    }
-    let spec = json!({"protectionGroupRef": {"name": group}, "ttlSeconds": asked.ttl_seconds, "networkIsolation": asked.network_isolation});
-    call.create::<TestFailover>(metadata, spec).await
-}
-
-/// The object stays, for its report.
-pub async fn end_test(call: Call) -> Result<Written> {
-    let (test, name) = (call.get::<TestFailover>().await?, call.name("name"));
-    if test.spec.protection_group_ref.name != call.name("group") {
-        return Err(ApiError::not_found(format!(
-            "Test failover {name} belongs to group {}.",
-            test.spec.protection_group_ref.name
-        )));
-    }
-    let patch = json!({"metadata": {"uid": test.metadata.uid}, "spec": {"cleanup": true}});
-    call.patch::<TestFailover>(patch).await
 }

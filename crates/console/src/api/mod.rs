@@ -17,6 +17,7 @@ mod recovery;
 mod report;
 mod site_failover;
 mod split_brain;
+mod test_failover;
 mod testudo;
 mod typed;
 mod unplanned;
@@ -32,6 +33,7 @@ use serde_json::Value;
 
 use call::Call;
 use endpoints::Endpoints;
+use test_failover::{ApplicationTest, Drill, Test};
 
 use crate::login::{Credentials, Namespaces, Standing};
 use crate::{Console, error};
@@ -69,6 +71,7 @@ fn table() -> Endpoints {
     api.ask("/points/{kind}/{namespace}/{name}/plan", "Preview the restore of a recovery point", points::plan);
     api.change(Method::POST, "/points/{kind}/{namespace}/{name}/restore", "Restore a recovery point", points::restore);
     api.change(Method::POST, "/points/{kind}/{namespace}/{name}", "Take a recovery point", points::take);
+    api.read("/points/{kind}/{namespace}/{name}/schedule", "Get the schedule of recovery points", points::present_schedule);
     api.ask("/points/{kind}/{namespace}/{name}/schedule/plan", "Preview a schedule of recovery points", points::plan_schedule);
     api.change(Method::PUT, "/points/{kind}/{namespace}/{name}/schedule", "Change the schedule of recovery points", points::set_schedule);
     api.read("/zones/{zone}/deleted-groups", "List the names of the deleted groups that still have recovery points", points::deleted_groups);
@@ -97,8 +100,9 @@ fn table() -> Endpoints {
     api.read("/zones/{zone}/groups/{group}/rpo", "Get the RPO history of a group", read::rpo_of_group);
     api.ask("/zones/{zone}/groups/{group}/plan", "Preview a failover", failover::plan);
     api.change(Method::POST, "/zones/{zone}/groups/{group}/failover", "Fail a group over", failover::start);
-    api.change(Method::POST, "/zones/{zone}/groups/{group}/test-failover", "Start a test failover", failover::start_test);
-    api.remove("/zones/{zone}/groups/{group}/test-failover/{name}", "Clean up a test failover", failover::end_test);
+    api.ask("/zones/{zone}/groups/{group}/test-plan", "Preview a test failover", test_failover::plan::<Test>);
+    api.change(Method::POST, "/zones/{zone}/groups/{group}/test-failover", "Start a test failover", test_failover::start::<Test>);
+    api.remove("/zones/{zone}/groups/{group}/test-failover/{name}", "Clean up a test failover", test_failover::end_of_group);
     api.read("/zones/{zone}/operations?state&type", "List the operations of a zone, newest first", read::operations);
     api.read("/zones/{zone}/operations/{name}", "Get a failover or test failover with its steps", read::operation_of_zone);
     api.remove("/zones/{zone}/operations/{name}", "Abort a failover", failover::abort);
@@ -109,15 +113,17 @@ fn table() -> Endpoints {
     api.read("/testudo/instances/{namespace}/{name}/rpo", "Get the RPO history of an instance", read::rpo_of_instance);
     api.ask("/testudo/instances/{namespace}/{name}/plan", "Preview an operation", testudo::plan);
     api.change(Method::POST, "/testudo/instances/{namespace}/{name}/operations", "Start an operation", testudo::start);
-    api.change(Method::POST, "/testudo/instances/{namespace}/{name}/drills", "Start a drill", testudo::start_drill);
-    api.remove("/testudo/drills/{namespace}/{name}", "Clean up a drill", testudo::end_drill);
+    api.ask("/testudo/instances/{namespace}/{name}/test-plan", "Preview a drill", test_failover::plan::<Drill>);
+    api.change(Method::POST, "/testudo/instances/{namespace}/{name}/drills", "Start a drill", test_failover::start::<Drill>);
+    api.remove("/testudo/drills/{namespace}/{name}", "Clean up a drill", test_failover::end_drill);
 
     api.read("/ramen/applications", "List DRPlacementControls", read::applications);
     api.read("/ramen/groups", "List global groups with the action that each member requests", read::global_groups);
     api.ask("/ramen/applications/{namespace}/{name}/plan", "Preview the failover or relocation of an application and its group", ramen::plan);
     api.change(Method::POST, "/ramen/actions", "Fail applications over, or relocate them", ramen::start);
-    api.change(Method::POST, "/ramen/applications/{namespace}/{name}/tests", "Start a test failover of an application", ramen::start_test);
-    api.remove("/ramen/tests/{namespace}/{name}", "Clean up a test failover of an application", ramen::end_test);
+    api.ask("/ramen/applications/{namespace}/{name}/test-plan", "Preview a test failover of an application", test_failover::plan::<ApplicationTest>);
+    api.change(Method::POST, "/ramen/applications/{namespace}/{name}/tests", "Start a test failover of an application", test_failover::start::<ApplicationTest>);
+    api.remove("/ramen/tests/{namespace}/{name}", "Clean up a test failover of an application", test_failover::end_of_application);
 
     api.read("/plans", "List recovery plans with their steps and readiness", read::plans);
     api.ask("/plans/{namespace}/{name}/draft", "Write the manifest of a recovery plan for all that is protected on a cluster", recovery::editor::draft);

@@ -1,23 +1,24 @@
 //! The recovery points of a workload: their list, schedule and restore.
 
-use farshore_client::{points, rest};
-use farshore_common::points::Point;
-use farshore_site_recovery_api::VmRef;
-use farshore_site_recovery_api::restore_request::CopyTarget;
-use farshore_workloads::assess::restore::assess;
-use farshore_workloads::points::schedule::{Change, PointSchedule};
-use farshore_workloads::points::{
-    RecoveryPoints, Restore, Route, Selection, Way, Workload, parse_copy, parse_vm,
-};
+use farshore_client::points;
+use farshore_ramen_api::DRPlacementControl;
+use farshore_site_recovery_api::ProtectionGroup;
+use farshore_testudo_api::DisasterInstance;
+use farshore_workloads::points::{RecoveryPoints, Selection};
+use farshore_workloads::propose::schedule::{self, PointSchedule, PresentSchedule, SetSchedule};
+use farshore_workloads::propose::take_point::TakePoint;
+use farshore_workloads::propose::{BlockerKind, Intent, Proposal, restore};
+use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use serde_json::Value;
 
 use super::Call;
 use super::endpoints::Written;
-use super::plan::{BoardSummary, Plan};
+use super::operate::{self, Known};
+use super::plan::{Plan, snapshot_if_ready};
 use crate::error::{ApiError, Result};
-use crate::{NAME, hub};
+
+const KINDS: &str = "The kind must be protectiongroups, disasterinstances or drplacementcontrols.";
 
 /// The restore of a recovery point.
 #[derive(Deserialize, JsonSchema)]
@@ -57,162 +58,111 @@ pub struct NewPoint {
     keep: Option<String>,
 }
 
-/// A restore with its names looked up.
-struct Resolved {
-    given: NewRestore,
-    workload: Workload,
-    point: Point,
-    vms: Vec<VmRef>,
-    copy: Option<CopyTarget>,
-}
-
-impl Resolved {
-    async fn read(call: &Call, given: NewRestore) -> Result<Self> {
-        let (workload, point) = find(call, &id(call), &given.point).await?;
-        let invalid = |why| ApiError::invalid(format!("The name of a VM is invalid: {why}."));
-        let vms = given
-            .vms
-            .iter()
-            .map(|it| parse_vm(it).map_err(invalid))
-            .collect::<Result<_>>()?;
-        let copy = given
-            .copy
-            .as_deref()
-            .map(parse_copy)
-            .transpose()
-            .map_err(invalid)?;
-        Ok(Self {
-            given,
-            workload,
-            point,
-            vms,
-            copy,
-        })
-    }
-
-    fn asked(&self) -> Restore<'_> {
-        Restore {
-            point: &self.point,
-            planned: !self.given.unplanned,
-            force: self.given.force,
-            skip_undo_point: self.given.skip_undo_point,
-            stay: self.given.stay,
-            reason: self.given.reason.as_deref(),
-            vms: &self.vms,
-            copy: self.copy.as_ref(),
-        }
-    }
-
-    async fn request(&self, call: &Call) -> Result<(Route, Value)> {
-        let route = points::route(&call.hub().client, &self.workload, self.asked()).await?;
-        if self.given.create_only && route.way != Way::Create {
-            return Err(ApiError::conflict(
-                "This would now replace data. Review the new preview.",
-            ));
-        }
-        let asked = Restore {
-            vms: &route.vms,
-            ..self.asked()
-        };
-        let metadata = call.metadata(&format!("{}-restore", call.name("name")));
-        let request = self.workload.restore(asked, route.way, metadata);
-        Ok((route, request.map_err(ApiError::invalid)?))
-    }
-}
-
 fn id(call: &Call) -> String {
     ["kind", "namespace", "name"]
         .map(|key| call.name(key))
         .join("/")
 }
 
-async fn read(call: &Call, id: &str) -> Result<Workload> {
-    let kinds = "The kind must be protectiongroups, disasterinstances or drplacementcontrols.";
-    points::read(&call.hub().client, id)
-        .await?
-        .ok_or_else(|| ApiError::not_found(kinds))
+/// The board, with the workload that the path names as it is now.
+async fn known(call: &Call) -> Result<Known> {
+    let found = match call.name("kind") {
+        "protectiongroups" => match Known::about::<ProtectionGroup>(call).await {
+            // The zone has the points of a deleted group.
+            Err(error) if error.is(StatusCode::NOT_FOUND) => {
+                return Ok(Known::Board(call.snapshot().await?));
+            }
+            found => found,
+        },
+        "disasterinstances" => Known::about::<DisasterInstance>(call).await,
+        "drplacementcontrols" => Known::about::<DRPlacementControl>(call).await,
+        _ => Err(ApiError::not_found(KINDS)),
+    };
+    Ok(found?.0)
 }
 
-/// A point of the workload with this id.
-pub(super) async fn find(call: &Call, id: &str, name: &str) -> Result<(Workload, Point)> {
-    let workload = read(call, id).await?;
-    let point = workload
-        .select(Selection::Named(name), &[])
-        .map_err(ApiError::not_found)?;
-    Ok((workload, point))
+async fn propose(call: &Call, intent: Intent) -> Result<Proposal> {
+    Ok(known(call).await?.proposer(call).propose(&intent).await)
+}
+
+/// A preview fails as its request would for wrong input, or for a missing permission.
+fn preview(proposal: Proposal) -> Result<Plan> {
+    let mut blockers = proposal.blockers.iter();
+    match blockers.find(|one| !matches!(one.kind, BlockerKind::WouldFail | BlockerKind::Conflict)) {
+        Some(blocker) => Err(blocker.clone().into()),
+        None => Ok(proposal.into()),
+    }
 }
 
 pub async fn list(call: Call) -> Result<RecoveryPoints> {
-    Ok(read(&call, &id(&call)).await?.points())
+    let id = id(&call);
+    let workload = points::read(&call.hub().client, &id).await?;
+    let workload = workload.ok_or_else(|| ApiError::not_found(KINDS))?;
+    Ok(match snapshot_if_ready(&call).await {
+        Some(snapshot) => workload.points_on(&snapshot.board, &id),
+        None => workload.points(),
+    })
 }
 
 pub async fn deleted_groups(call: Call) -> Result<Vec<String>> {
     Ok(points::deleted_groups(&call.hub().client, &call.namespace()).await?)
 }
 
-pub async fn plan(call: Call, given: NewRestore) -> Result<Plan> {
-    let found = Resolved::read(&call, given).await?;
-    let (route, new) = found.request(&call).await?;
-    let lines = rest::warnings(&call.hub().client, &rest::collection_of(&new), &new).await?;
-    let summary = BoardSummary::of(&call, &id(&call)).await;
-    let mut plan = Plan::from(assess(
-        &found.workload,
-        found.asked(),
-        route.way,
-        &lines,
-        &summary.unusable,
-    ));
-    plan.cautions.extend(route.warning);
-    Ok(plan)
-}
-
-pub async fn restore(call: Call, given: NewRestore) -> Result<Written> {
-    let (_, new) = Resolved::read(&call, given).await?.request(&call).await?;
-    let path = format!("{}?fieldManager={NAME}", rest::collection_of(&new));
-    let made = rest::create(&call.hub().client, &path, &new).await;
-    Ok(vec![made.map_err(hub::may_have_arrived)?])
-}
-
-pub async fn take(call: Call, asked: NewPoint) -> Result<Written> {
-    let workload = read(&call, &id(&call)).await?;
-    if workload.is_turning_points_on() {
-        return Err(ApiError::conflict(
-            "The operator has not turned points on yet. Try again.",
-        ));
-    }
-    let metadata = call.metadata(&format!("{}-point", call.name("name")));
-    let change = workload.take_point(asked.keep.as_deref(), call.console.clock.now(), metadata);
-    apply(&call, &change.map_err(ApiError::invalid)?).await
-}
-
-/// The writes for a schedule, if the hub would accept them all.
-async fn checked(call: &Call, asked: &PointSchedule) -> Result<Change> {
-    let (client, workload) = (&call.hub().client, read(call, &id(call)).await?);
-    let around = points::surroundings(client, &workload).await?;
-    let change = asked
-        .change(&workload, &around)
-        .map_err(ApiError::invalid)?;
-    points::check(client, &change).await?;
-    Ok(change)
-}
-
-async fn apply(call: &Call, change: &Change) -> Result<Written> {
-    points::apply(&call.hub().client, change, NAME)
-        .await
-        .map_err(hub::may_have_arrived)
-}
-
-pub async fn plan_schedule(call: Call, asked: PointSchedule) -> Result<Plan> {
-    let change = checked(&call, &asked).await?;
-    Ok(Plan {
-        cautions: change.warnings,
-        destructive: change.loss.is_some(),
-        data_at_risk: Vec::from_iter(change.loss),
-        steps: change.steps,
-        ..Plan::default()
+fn restore_intent(call: &Call, given: NewRestore) -> Intent {
+    Intent::Restore(restore::NewRestore {
+        id: id(call),
+        point: Selection::Named(given.point),
+        unplanned: given.unplanned,
+        force: given.force,
+        skip_undo_point: given.skip_undo_point,
+        stay: given.stay,
+        reason: given.reason,
+        vms: given.vms,
+        copy: given.copy,
+        create_only: given.create_only,
     })
 }
 
-pub async fn set_schedule(call: Call, asked: PointSchedule) -> Result<Written> {
-    apply(&call, &checked(&call, &asked).await?).await
+pub async fn plan(call: Call, given: NewRestore) -> Result<Plan> {
+    preview(propose(&call, restore_intent(&call, given)).await?)
+}
+
+/// The preview has the forecasts, and its reader decides.
+pub async fn restore(call: Call, given: NewRestore) -> Result<Written> {
+    let mut proposal = propose(&call, restore_intent(&call, given)).await?;
+    proposal.overrule_forecasts();
+    operate::send(&call, proposal).await
+}
+
+pub async fn take(call: Call, NewPoint { keep }: NewPoint) -> Result<Written> {
+    let intent = Intent::TakePoint(TakePoint {
+        id: id(&call),
+        keep,
+    });
+    operate::send(&call, propose(&call, intent).await?).await
+}
+
+pub async fn present_schedule(call: Call) -> Result<PresentSchedule> {
+    let (known, id) = (known(&call).await?, id(&call));
+    let present = known
+        .proposer(&call)
+        .decide(|cx| schedule::present(cx, &id));
+    Ok(present.await?)
+}
+
+fn schedule_intent(call: &Call, settings: PointSchedule) -> Intent {
+    let id = id(call);
+    Intent::SetSchedule(SetSchedule { id, settings })
+}
+
+pub async fn plan_schedule(call: Call, settings: PointSchedule) -> Result<Plan> {
+    preview(propose(&call, schedule_intent(&call, settings)).await?)
+}
+
+pub async fn set_schedule(call: Call, settings: PointSchedule) -> Result<Written> {
+    let proposal = propose(&call, schedule_intent(&call, settings)).await?;
+    let mut written = operate::send(&call, proposal).await?;
+    // The response names the first object, and a new DisasterPolicy is written before its instance.
+    written.reverse();
+    Ok(written)
 }

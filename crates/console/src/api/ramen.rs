@@ -1,4 +1,4 @@
-//! Failovers, relocations and tests of Ramen. A global group acts only when all members request the same, so all are patched together.
+//! Failovers and relocations of Ramen. A global group acts only when all members request the same, so all are patched together.
 
 use std::sync::Arc;
 
@@ -6,14 +6,12 @@ use farshore_client::rest;
 use farshore_common::meta::{self, path};
 use farshore_common::words::{count, list};
 use farshore_ramen_api::meta::labels;
-use farshore_ramen_api::test::refusal;
-use farshore_ramen_api::{Action, DRCluster, DRPlacementControl, DRPolicy, DRTest};
-use farshore_site_recovery_api::test_failover::NetworkIsolation;
+use farshore_ramen_api::{Action, DRCluster, DRPlacementControl, DRPolicy};
 use futures::{StreamExt, TryStreamExt, stream};
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::Call;
 use super::endpoints::Written;
@@ -21,9 +19,8 @@ use super::plan::{BoardSummary, Plan, Planned};
 use crate::error::{ApiError, Result};
 use crate::hub;
 use farshore_workloads::assess::ramen::{self, Request};
+use farshore_workloads::board::HubObjects;
 use farshore_workloads::board::objects::id_of;
-use farshore_workloads::board::operations::TESTED_SPEC;
-use farshore_workloads::board::{HubObjects, tested_spec};
 
 /// Requests to the hub at a time.
 const CONCURRENCY: usize = 8;
@@ -44,43 +41,6 @@ pub struct Moves {
     pub(super) target_cluster: String,
     /// DRPlacementControls as `namespace/name`, as listed in the preview.
     pub(super) applications: Vec<String>,
-}
-
-/// A test failover of an application.
-#[derive(Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct ApplicationTest {
-    /// Seconds from the result until the copy is removed. Default: one hour.
-    ttl_seconds: Option<i32>,
-    /// Default: `Isolated`.
-    // Site Recovery's type has the same values, and the API's schemas can hold only one type of this name.
-    network_isolation: Option<NetworkIsolation>,
-}
-
-pub async fn start_test(call: Call, asked: ApplicationTest) -> Result<Written> {
-    let drpc: DRPlacementControl = call.get().await?;
-    let name = call.name("name");
-    if let Some(why) = refusal(&drpc) {
-        return Err(ApiError::conflict(format!(
-            "Application {name} cannot be tested. {why}"
-        )));
-    }
-    let mut metadata = call.metadata(&format!("{name}-test"));
-    metadata["annotations"][TESTED_SPEC] = tested_spec(&drpc.spec).into();
-    let mut spec = json!({"drpcName": name});
-    if let Some(seconds) = asked.ttl_seconds {
-        spec["ttlSeconds"] = seconds.into();
-    }
-    if let Some(isolation) = asked.network_isolation {
-        spec["networkIsolation"] = json!(isolation);
-    }
-    call.create::<DRTest>(metadata, spec).await
-}
-
-/// The object stays, for its report.
-pub async fn end_test(call: Call) -> Result<Written> {
-    let patch = json!({"spec": {"cleanup": true}});
-    call.patch::<DRTest>(patch).await
 }
 
 pub async fn plan(call: Call, asked: Move) -> Result<Plan> {

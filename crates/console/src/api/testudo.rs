@@ -1,22 +1,17 @@
-//! Operations and drills of Testudo.
+//! Operations of Testudo.
 
-use std::collections::BTreeMap;
-
-use farshore_site_recovery_api::test_failover::NetworkIsolation;
 use farshore_testudo_api::operation::OperationType;
-use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation};
+use farshore_testudo_api::{DisasterInstance, DisasterOperation};
 use farshore_workloads::assess::testudo::{Request, assess};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
 
+use super::Call;
 use super::endpoints::Written;
 use super::plan::{BoardSummary, Plan, Planned};
-use super::{Call, points};
 use crate::error::{ApiError, Result};
 use farshore_workloads::board::objects::id_of;
-use farshore_workloads::board::operations::TESTED_SPEC;
-use farshore_workloads::board::tested_spec;
 
 /// An operation on a DisasterInstance.
 #[derive(Deserialize, JsonSchema)]
@@ -42,18 +37,6 @@ impl InstanceOperation {
             lossless: None,
         }
     }
-}
-
-/// A drill.
-#[derive(Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Drill {
-    /// Maps each protected namespace to a new one for the drill.
-    namespace_mapping: BTreeMap<String, String>,
-    /// Default: `Isolated`.
-    network_isolation: Option<NetworkIsolation>,
-    /// A recovery point to start instead of the last backups.
-    point: Option<String>,
 }
 
 async fn instance(call: &Call, asked: &InstanceOperation) -> Result<DisasterInstance> {
@@ -118,34 +101,4 @@ pub async fn start(call: Call, asked: InstanceOperation) -> Result<Written> {
     }
     let metadata = call.metadata(&format!("{name}-{what}"));
     call.create::<DisasterOperation>(metadata, spec).await
-}
-
-pub async fn start_drill(call: Call, asked: Drill) -> Result<Written> {
-    let name = call.name("name");
-    let spec = json!({"instanceName": name, "namespaceMapping": asked.namespace_mapping, "confirmed": true});
-    let tested: DisasterInstance = call.get().await?;
-    if let Some(why) = tested.outdated_operator(OperationType::Drill, false) {
-        return Err(ApiError::conflict(why));
-    }
-    let mut metadata = call.metadata(&format!("{name}-drill"));
-    metadata["annotations"][TESTED_SPEC] = tested_spec(&tested.spec).into();
-    let mut drill = json!({"metadata": metadata, "spec": spec});
-    if let Some(isolation) = asked.network_isolation {
-        drill["spec"]["networkIsolation"] = json!(isolation);
-    }
-    if let Some(point) = &asked.point {
-        points::find(&call, &id_of(&tested), point).await?;
-        drill["spec"]["point"] = json!(point);
-    }
-    Ok(vec![
-        call.hub()
-            .create::<DisasterDrill>(&call.namespace(), drill)
-            .await?,
-    ])
-}
-
-/// The object stays, for its report.
-pub async fn end_drill(call: Call) -> Result<Written> {
-    let patch = json!({"spec": {"cleanup": true}});
-    call.patch::<DisasterDrill>(patch).await
 }

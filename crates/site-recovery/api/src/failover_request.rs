@@ -96,6 +96,28 @@ pub struct FailoverRequestSpec {
     pub abort: bool,
 }
 
+impl FailoverRequestSpec {
+    /// A failover of a whole group, with no option set.
+    pub fn new(group: &str, target: &str, failover_type: FailoverType) -> Self {
+        Self {
+            protection_group_ref: LocalRef { name: group.into() },
+            target_cluster: target.into(),
+            failover_type,
+            force: false,
+            drain_timeout_seconds: None,
+            hooks: None,
+            queue: false,
+            timeout_seconds: None,
+            reason: None,
+            point: None,
+            vms: None,
+            skip_undo_point: None,
+            fail_back: None,
+            abort: false,
+        }
+    }
+}
+
 string_enum! {
     /// Kind of a failover.
     pub enum FailoverType { Planned = "planned", Unplanned = "unplanned" }

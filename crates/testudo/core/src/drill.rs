@@ -11,7 +11,8 @@ use farshore_common::meta::{entry, name, namespace, time};
 use farshore_common::text::given;
 use farshore_common::{Note, Problem, Seen};
 use farshore_testudo_api::drill::{
-    DisasterDrill, DisasterDrillStatus, DrillState, RestoreMode, ValidationResults, reason,
+    DisasterDrill, DisasterDrillSpec, DisasterDrillStatus, DrillState, RestoreMode,
+    ValidationResults, reason,
 };
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::annotations::{FORCE_DELETE, RESTART_TIMESTAMP};
@@ -134,16 +135,16 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     out
 }
 
-fn config(seen: &Observed) -> DrillConfig {
-    let drill = &seen.drill;
+/// What its operations are told.
+pub fn config(spec: &DisasterDrillSpec) -> DrillConfig {
     DrillConfig {
-        target_cluster: named_target(drill).map(Into::into),
-        namespace_mapping: drill.spec.namespace_mapping.clone(),
-        network_isolation: drill.spec.network_isolation,
+        target_cluster: given(&spec.target_cluster).map(Into::into),
+        namespace_mapping: spec.namespace_mapping.clone(),
+        network_isolation: spec.network_isolation,
         // Points are tried when the application is damaged, which may fail its syncs.
-        skip_validation: drill.spec.skip_validation || drill.spec.point.is_some(),
-        restore_policy: drill.spec.restore_policy.clone(),
-        velero_hooks: drill.spec.velero_hooks.clone(),
+        skip_validation: spec.skip_validation || spec.point.is_some(),
+        restore_policy: spec.restore_policy.clone(),
+        velero_hooks: spec.velero_hooks.clone(),
     }
 }
 
@@ -185,7 +186,7 @@ impl Decision {
                 .map_or(&[][..], Vec::as_slice);
             drill_steps::validation_error(
                 instance,
-                &config(seen),
+                &config(&seen.drill.spec),
                 &names::label(name(&drill.metadata)),
                 cluster,
                 namespaces,
@@ -257,7 +258,7 @@ impl Decision {
 
     /// The name was put into status first, so that an operator that dies makes no second operation.
     fn create(&mut self, seen: &Observed, kind: OperationType) {
-        let (drill, mut config) = (&seen.drill, config(seen));
+        let (drill, mut config) = (&seen.drill, config(&seen.drill.spec));
         // The clean-up looks only there, whatever becomes of the roles.
         if let [cluster] = self.status.clusters.as_slice() {
             config.target_cluster = Some(cluster.clone());

@@ -1,6 +1,6 @@
 //! The restore of a recovery point.
 
-use farshore_common::points::PointReason;
+use farshore_common::points::{Point, PointReason};
 use farshore_common::words::moment;
 use farshore_site_recovery_api::failover_request::plan::NO_RISK;
 use farshore_site_recovery_api::restore_request::{reasons, refusal};
@@ -30,7 +30,7 @@ pub fn assess(
         Workload::DisasterInstance(instance) => of_instance(instance, asked),
         Workload::Application => Assessment::default(),
     };
-    let (point, time) = (asked.point, moment(asked.point.time.0));
+    let point = asked.point;
     let other = unusable
         .iter()
         .map(|it| it.cluster.as_str())
@@ -38,8 +38,7 @@ pub fn assess(
     out.check_reachable(unusable, other, asked.planned && asked.copy.is_none());
     out.destructive |= way == Way::Replace;
     if out.destructive && out.data_at_risk.is_empty() {
-        out.data_at_risk
-            .push(format!("Production loses the writes after {time}."));
+        out.data_at_risk.push(discarded(point));
     }
     if matches!(
         point.reason,
@@ -57,6 +56,16 @@ pub fn assess(
         out.add(Warning, "If the other site is only disconnected, the workload may keep running there. Make sure that it is down.");
     }
     out
+}
+
+/// It begins with the time that the lists show.
+fn discarded(point: &Point) -> String {
+    let mut text = format!("Production loses the writes after {}.", moment(point.end()));
+    if point.time.0 < point.end() {
+        let start = moment(point.time.0);
+        text += &format!(" The point was begun at {start}, so it may lack some since then.");
+    }
+    text
 }
 
 /// A RestoreRequest holds no lock, so it may wait, as it must for a namespace that is still being deleted.

@@ -10,11 +10,14 @@ use farshore_site_recovery_api::conditions::group::RECOVERY_POINTS_CURRENT;
 use farshore_site_recovery_api::recovery_points::RequestPhase;
 use farshore_site_recovery_core::points::settings::Settings;
 use farshore_testudo_api::DisasterInstance;
+use farshore_testudo_api::instance::FsmState;
 use farshore_testudo_api::points::retention;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::workload::{DELETED, Group, RAMEN, Workload, gaps};
+use crate::board::rows::{Exposure, Subject};
+use crate::board::{Board, Health};
 use crate::response_types;
 
 response_types! {
@@ -25,6 +28,8 @@ response_types! {
         pub points: Vec<Point>,
         /// Why it has none, or why no new ones are taken.
         pub message: Option<String>,
+        /// Whether points are on, but no new ones are taken. `message` then has the cause.
+        pub stopped: bool,
         /// When points are taken, and how long they stay; null if they are off.
         pub schedule: Option<String>,
         /// Why fewer points may be kept than you asked for.
@@ -45,9 +50,9 @@ response_types! {
 }
 
 /// How the user selects a point.
-#[derive(Clone, Copy)]
-pub enum Selection<'a> {
-    Named(&'a str),
+#[derive(Clone, Debug)]
+pub enum Selection {
+    Named(String),
     Before(Timestamp),
 }
 
@@ -76,6 +81,38 @@ impl Workload {
         found
     }
 
+    /// [`Self::points`], with what keeps the next one from being taken. An operator reports that only when the point is late.
+    pub fn points_on(&self, board: &Board, id: &str) -> RecoveryPoints {
+        let mut found = self.points();
+        let groups = board.groups.iter().map(|row| &row.subject);
+        let mut all = groups.chain(board.instances.iter().map(|row| &row.subject));
+        if found.schedule.is_some()
+            && let Some(subject) = all.find(|subject| subject.id == id)
+            && let Some(cause) = self.interruption(board, subject)
+        {
+            found.stopped = true;
+            found.message = Some(format!("No new points are taken. {cause}"));
+        }
+        found
+    }
+
+    /// A point is of the standby's data, so it needs both sites and the replication between them.
+    fn interruption(&self, board: &Board, subject: &Subject) -> Option<String> {
+        if let Some(site) = board.unreachable(&subject.pair).first() {
+            return Some(format!("Cluster {site} is unreachable."));
+        }
+        let is_interrupted = match self {
+            Self::DisasterInstance(instance) => instance.state() != FsmState::Protected,
+            _ => matches!(subject.exposure, Exposure::Since { .. }),
+        };
+        let verdict = &subject.verdict;
+        if !is_interrupted || verdict.health >= Health::Busy {
+            return None;
+        }
+        let state = || format!("Its state is {}.", verdict.state);
+        Some(verdict.message.clone().unwrap_or_else(state))
+    }
+
     /// Why an ordinary restore of a point would be refused now, and what the point may lack.
     pub fn notes(&self, point: &str) -> Vec<String> {
         match self {
@@ -91,7 +128,7 @@ impl Workload {
     }
 
     /// The selected point, or why there is none. A time skips the points that are known to lack one of `vms`.
-    pub fn select(&self, selection: Selection, vms: &[VmRef]) -> Result<Point, String> {
+    pub fn select(&self, selection: &Selection, vms: &[VmRef]) -> Result<Point, String> {
         let RecoveryPoints {
             points, message, ..
         } = self.points();
@@ -110,14 +147,14 @@ impl Workload {
         };
         let (found, wanted) = match selection {
             Selection::Named(name) => (
-                points.iter().find(|it| it.name == name),
-                name.to_owned() + &spelling::hint(name, points.iter().map(|it| &it.name)),
+                points.iter().find(|it| it.name == *name),
+                name.clone() + &spelling::hint(name, points.iter().map(|it| &it.name)),
             ),
             Selection::Before(time) => (
-                newest_before(&candidates, time),
+                newest_before(&candidates, *time),
                 format!(
                     "of {subject} that was completed before {}",
-                    words::moment(time)
+                    words::moment(*time)
                 ),
             ),
         };
@@ -174,7 +211,7 @@ fn of_group(own: &Group) -> RecoveryPoints {
             .chain(own.orphaned.iter().flat_map(|it| &it.points))
             .cloned(),
     );
-    points.sort_by_key(|it| (it.time.0, it.name.clone()));
+    points.sort_by_key(|it| (it.end(), it.time.0, it.name.clone()));
     points.dedup_by(|one, other| one.name == other.name);
     let former = own.all_details().flat_map(|it| &it.former_members);
     let former = BTreeSet::from_iter(former.chain(own.orphaned.iter().flat_map(|it| &it.vms)));
@@ -256,6 +293,8 @@ impl RecoveryPoints {
                 "No recovery points are scheduled, because spec.recoveryPoints is not set. Run: kubectl dr points {reference} --every 1h --keep 30d"
             )),
         };
+        let current = conditions::get(all, RECOVERY_POINTS_CURRENT);
+        self.stopped = current.is_some_and(|condition| condition.status == "False");
         let limit = conditions::get(all, RECOVERY_POINTS_LIMITED);
         self.warnings.extend(limit.map(|it| it.message.clone()));
     }

@@ -1,15 +1,11 @@
-//! Takes a point on demand, and recognises its result.
+//! Recognises the result of a point on demand.
 
-use farshore_common::{meta, time};
-use farshore_site_recovery_api::recovery_points::{REQUEST, REQUEST_RETENTION, RequestPhase};
+use farshore_site_recovery_api::recovery_points::{REQUEST, RequestPhase};
 use farshore_testudo_api::DisasterOperation;
 use farshore_testudo_api::operation::OperationState;
-use jiff::Timestamp;
 use kube::ResourceExt;
-use serde_json::{Value, json};
 
-use super::schedule::Change;
-use super::workload::{DELETED, RAMEN, Workload, manifest, patch};
+use super::workload::{DELETED, Workload};
 
 /// How far a point on demand is.
 #[derive(Debug, PartialEq)]
@@ -22,52 +18,7 @@ pub enum Taking {
     Failed(String),
 }
 
-/// The name of a group's point that is requested at this time.
-pub fn point_name(now: Timestamp) -> String {
-    now.strftime("now-%Y%m%d-%H%M%S").to_string()
-}
-
 impl Workload {
-    /// `keep` is the retention of this one point. `metadata` names Testudo's operation.
-    pub fn take_point(
-        &self,
-        keep: Option<&str>,
-        now: Timestamp,
-        metadata: Value,
-    ) -> Result<Change, String> {
-        if let Some(text) = keep {
-            time::duration(text).map_err(|why| why.in_field("keep", text))?;
-        }
-        let mut change = Change::default();
-        match self {
-            Self::ProtectionGroup(own) => {
-                let mut request = patch(own.object.as_ref().ok_or(DELETED)?, json!({}));
-                request["metadata"]["annotations"] =
-                    json!({ REQUEST: point_name(now), REQUEST_RETENTION: keep });
-                change.patch = Some(request);
-                change
-                    .steps
-                    .push("Take snapshots of the standby's disks.".into());
-            }
-            Self::DisasterInstance(own) => {
-                let (namespace, name) = meta::namespace_and_name(&own.metadata);
-                if own.spec.recovery_points.is_none() {
-                    return Err(format!(
-                        "Testudo keeps a point only while points are on. Run: kubectl dr points di/{namespace}/{name} --keep 30d"
-                    ));
-                }
-                let asked = keep.map_or(json!({}), |keep| json!({ "retention": keep }));
-                let spec = json!({ "instanceName": name, "operationType": "synconce", "keepPoint": asked });
-                change.create = Some(manifest::<DisasterOperation>(namespace, metadata, spec));
-                change.steps.push("Sync the data and the objects.".into());
-            }
-            Self::Application => return Err(RAMEN.into()),
-        }
-        let retention = keep.map(|keep| format!("Keep this point for {keep}."));
-        change.steps.extend(retention);
-        Ok(change)
-    }
-
     /// Whether Testudo's operator has yet to see that points are on. A sync before that makes none.
     pub fn is_turning_points_on(&self) -> bool {
         matches!(self, Self::DisasterInstance(own)

@@ -1,22 +1,18 @@
-//! The request that restores a point, and the choice between Site Recovery's two kinds.
+//! The spec that restores a point, and the choice between Site Recovery's two kinds.
 
 use farshore_common::points::Point;
 use farshore_common::text::is_name;
 use farshore_common::{meta, words};
-use farshore_site_recovery_api::failover_request::FailoverType;
 use farshore_site_recovery_api::failover_request::plan::WHOLE;
+use farshore_site_recovery_api::failover_request::{FailoverRequestSpec, FailoverType};
 use farshore_site_recovery_api::restore_request::{
     CopyTarget, RestoreRequestSpec, reasons, refusal,
 };
-use farshore_site_recovery_api::{
-    FailoverRequest, ProtectionRequest, RestoreRequest, VmRef, restore,
-};
-use farshore_testudo_api::points::restore_spec;
-use farshore_testudo_api::{DisasterInstance, DisasterOperation};
-use serde_json::{Value, json};
+use farshore_site_recovery_api::{ProtectionRequest, VmRef};
+use farshore_testudo_api::DisasterInstance;
+use farshore_testudo_api::operation::DisasterOperationSpec;
 
-use super::workload::{Group, RAMEN, Workload, manifest};
-use crate::board::operations::CHANGE_CAUSE;
+use super::workload::{Group, RAMEN, Workload};
 
 /// A restore, as the user has asked for it.
 #[derive(Clone, Copy)]
@@ -50,6 +46,13 @@ pub enum Way {
     Replace,
     /// Creates deleted VMs or a copy, and stops nothing.
     Create,
+}
+
+/// The request of a restore, of the kind that its engine has for it.
+pub enum RestoreSpec {
+    Failover(Box<FailoverRequestSpec>),
+    NewVms(Box<RestoreRequestSpec>),
+    Operation(Box<DisasterOperationSpec>),
 }
 
 /// What a restore turns out to be.
@@ -93,50 +96,56 @@ pub fn parse_copy(text: &str) -> Result<CopyTarget, String> {
 }
 
 impl Workload {
-    /// The manifest of the engine's request, or why the engine has no such request. `metadata` names it.
+    /// The engine's request, or the input for which it has none, and why.
     pub fn restore(
         &self,
         asked: Restore,
         way: Way,
-        metadata: Value,
-    ) -> Result<Value, &'static str> {
-        match (self, way) {
-            (Self::ProtectionGroup(own), Way::Replace) => Ok(own.failover_request(asked, metadata)),
-            (Self::ProtectionGroup(own), Way::Create) => Ok(own.restore_request(asked, metadata)),
-            (Self::DisasterInstance(own), Way::Replace)
-                if asked.vms.is_empty() && asked.copy.is_none() =>
-            {
-                operation(own, asked, metadata)
+    ) -> Result<RestoreSpec, (&'static str, &'static str)> {
+        const WHOLE_INSTANCE: &str =
+            "Testudo restores a whole instance. For a copy, test the point.";
+        match self {
+            Self::ProtectionGroup(group) if way == Way::Replace => Ok(RestoreSpec::Failover(
+                Box::new(group.failover_request(asked)),
+            )),
+            Self::ProtectionGroup(group) => {
+                Ok(RestoreSpec::NewVms(Box::new(group.restore_request(asked))))
             }
-            (Self::DisasterInstance(_), _) => {
-                Err("Testudo restores a whole instance. For a copy, test the point.")
+            Self::DisasterInstance(_) if asked.copy.is_some() => Err(("copy", WHOLE_INSTANCE)),
+            Self::DisasterInstance(_) if !asked.vms.is_empty() => Err(("vms", WHOLE_INSTANCE)),
+            Self::DisasterInstance(_) if asked.reason.is_some() => {
+                Err(("reason", "A restore of Testudo takes no reason."))
             }
-            (Self::Application, _) => Err(RAMEN),
+            Self::DisasterInstance(instance) => {
+                Ok(RestoreSpec::Operation(Box::new(operation(instance, asked))))
+            }
+            Self::Application => Err(("kind", RAMEN)),
         }
     }
 }
 
 impl Group {
     /// The RestoreRequest whose dry run shows whether the VMs are gone. None if only that kind can do what was asked.
-    pub fn probe(&self, asked: Restore, requests: &[ProtectionRequest]) -> Option<Value> {
+    pub fn probe(
+        &self,
+        asked: Restore,
+        requests: &[&ProtectionRequest],
+    ) -> Option<RestoreRequestSpec> {
         if asked.copy.is_some() || self.object.is_none() {
             return None;
         }
         let vms = self.scope(asked, requests);
-        Some(self.restore_request(
-            Restore { vms: &vms, ..asked },
-            json!({ "generateName": "preview-" }),
-        ))
+        Some(self.restore_request(Restore { vms: &vms, ..asked }))
     }
 
     /// A whole group means its members. An empty list would also recreate a VM that was retired since the point.
-    fn scope(&self, asked: Restore, requests: &[ProtectionRequest]) -> Vec<VmRef> {
+    fn scope(&self, asked: Restore, requests: &[&ProtectionRequest]) -> Vec<VmRef> {
         if !asked.vms.is_empty() {
             return asked.vms.to_vec();
         }
         let members = requests.iter().filter(|it| self.has_member(it));
         members
-            .map(ProtectionRequest::vm)
+            .map(|member| member.vm())
             .filter(|vm| self.may_have(&asked.point.name, vm))
             .collect()
     }
@@ -145,7 +154,12 @@ impl Group {
     /// answer, or if it is that some of the VMs are gone and others are not.
     ///
     /// A probe that waits means [`Way::Create`]. If the VMs then turn out to have replicas, that request fails and changes nothing.
-    pub fn route(&self, asked: Restore, requests: &[ProtectionRequest], lines: &[String]) -> Route {
+    pub fn route(
+        &self,
+        asked: Restore,
+        requests: &[&ProtectionRequest],
+        lines: &[String],
+    ) -> Route {
         let mut vms = self.scope(asked, requests);
         let mut left_out = Vec::new();
         if refusal(lines) == Some(reasons::STILL_REPLICATED) {
@@ -183,67 +197,44 @@ impl Group {
         }
     }
 
-    fn restore_request(&self, asked: Restore, mut metadata: Value) -> Value {
+    fn restore_request(&self, asked: Restore) -> RestoreRequestSpec {
         let mut spec = RestoreRequestSpec::new(&self.name, &asked.point.name, &asked.point.site);
         spec.vms = asked.vms.to_vec();
         spec.copy = asked.copy.cloned();
         spec.unplanned = !asked.planned;
         spec.allow_new_state = asked.force;
         spec.skip_undo_point = asked.skip_undo_point;
-        if let Some(reason) = asked.reason {
-            metadata["annotations"][CHANGE_CAUSE] = json!(reason);
-        }
-        manifest::<RestoreRequest>(&self.namespace, metadata, json!(spec))
+        spec
     }
 
-    fn failover_request(&self, asked: Restore, mut metadata: Value) -> Value {
-        let kind = match asked.planned {
-            true => FailoverType::Planned,
-            false => FailoverType::Unplanned,
+    fn failover_request(&self, asked: Restore) -> FailoverRequestSpec {
+        let kind = if asked.planned {
+            FailoverType::Planned
+        } else {
+            FailoverType::Unplanned
         };
-        let mut spec = json!({
-            "protectionGroupRef": { "name": self.name }, "targetCluster": asked.point.site, "failoverType": kind,
-            "force": asked.force, "reason": asked.reason, "point": asked.point.name,
-        });
+        let mut spec = FailoverRequestSpec::new(&self.name, &asked.point.site, kind);
+        spec.point = Some(asked.point.name.clone());
+        spec.force = asked.force;
+        spec.reason = asked.reason.map(String::from);
         // An unplanned restore has no site to return to.
         if asked.planned || asked.stay {
-            spec["failBack"] = json!(!asked.stay);
+            spec.fail_back = Some(!asked.stay);
         }
-        // The annotations repeat the fields. A zone's manager is upgraded after its CRDs, and must never take this for a failover.
-        let annotations = &mut metadata["annotations"];
-        annotations[restore::POINT] = json!(asked.point.name);
         if !asked.vms.is_empty() {
-            spec["vms"] = json!(asked.vms);
-            let vms = Vec::from_iter(asked.vms.iter().map(ToString::to_string));
-            annotations[restore::RESTORE_VMS] = json!(vms.join(","));
+            spec.vms = Some(asked.vms.to_vec());
         }
-        if asked.skip_undo_point {
-            spec["skipUndoPoint"] = json!(true);
-            annotations[restore::SKIP_UNDO_POINT] = json!("true");
-        }
-        manifest::<FailoverRequest>(&self.namespace, metadata, spec)
+        spec.skip_undo_point = asked.skip_undo_point.then_some(true);
+        spec
     }
 }
 
-fn operation(
-    instance: &DisasterInstance,
-    asked: Restore,
-    metadata: Value,
-) -> Result<Value, &'static str> {
-    if asked.reason.is_some() {
-        return Err("A restore of Testudo takes no reason.");
+fn operation(instance: &DisasterInstance, asked: Restore) -> DisasterOperationSpec {
+    DisasterOperationSpec {
+        force: !asked.planned,
+        allow_incomplete_standby: asked.force,
+        skip_final_sync: asked.skip_undo_point,
+        fail_back: asked.returns(instance).then_some(true),
+        ..DisasterOperationSpec::restore(meta::name(&instance.metadata), &asked.point.name)
     }
-    let (namespace, name) = meta::namespace_and_name(&instance.metadata);
-    let mut spec = restore_spec(name, &asked.point.name);
-    spec["force"] = json!(!asked.planned);
-    if asked.force {
-        spec["allowIncompleteStandby"] = true.into();
-    }
-    if asked.skip_undo_point {
-        spec["skipFinalSync"] = true.into();
-    }
-    if asked.returns(instance) {
-        spec["failBack"] = true.into();
-    }
-    Ok(manifest::<DisasterOperation>(namespace, metadata, spec))
 }

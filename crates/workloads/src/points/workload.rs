@@ -4,15 +4,18 @@ use farshore_common::{meta, object};
 use farshore_ramen_api::DRPlacementControl;
 use farshore_site_recovery_api::recovery_points::PointDetails;
 use farshore_site_recovery_api::restore_request::OrphanedPoints;
-use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest};
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
 use farshore_testudo_api::DisasterInstance;
 use farshore_testudo_api::points::Purpose;
 use kube::Resource;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-pub(super) const RAMEN: &str = "Ramen keeps no recovery points: its standby has no PVCs to take snapshots of. Use the storage system's own snapshots.";
-pub(super) const DELETED: &str = "The group was deleted, so it gets no new points.";
+use crate::board::HubObjects;
+use crate::board::kind::Kind;
+
+pub(crate) const RAMEN: &str = "Ramen keeps no recovery points: its standby has no PVCs to take snapshots of. Use the storage system's own snapshots.";
+pub(crate) const DELETED: &str = "The group was deleted, so it gets no new points.";
 
 #[derive(Deserialize)]
 #[serde(try_from = "Value")]
@@ -54,6 +57,39 @@ impl TryFrom<Value> for Workload {
     }
 }
 
+impl Workload {
+    /// The workload with this id on the board, or the deleted group that had it and still has points.
+    pub fn find(objects: &HubObjects, id: &str) -> Option<Self> {
+        let (kind, namespace, name) = Kind::split_id(id)?;
+        match kind {
+            Kind::ProtectionGroup => {
+                let zones = objects.within::<ProtectionZone>(namespace);
+                let statuses = zones.flat_map(|zone| &zone.status);
+                let orphaned = statuses.flat_map(|status| &status.orphaned_points);
+                let group = Group {
+                    namespace: namespace.into(),
+                    name: name.into(),
+                    object: objects.find::<ProtectionGroup>(namespace, name).cloned(),
+                    orphaned: orphaned
+                        .filter(|points| points.group == name)
+                        .cloned()
+                        .collect(),
+                };
+                if group.object.is_none() && group.orphaned.is_empty() {
+                    return None;
+                }
+                Some(Self::ProtectionGroup(Box::new(group)))
+            }
+            Kind::DisasterInstance => {
+                let instance = objects.find::<DisasterInstance>(namespace, name)?;
+                Some(Self::DisasterInstance(Box::new(instance.clone())))
+            }
+            Kind::Drpc => Some(Self::Application),
+            _ => None,
+        }
+    }
+}
+
 impl Group {
     pub(super) fn all_details(&self) -> impl Iterator<Item = &PointDetails> {
         let status = self.object.iter().flat_map(|it| &it.status);
@@ -91,23 +127,4 @@ pub fn path(id: &str) -> Option<String> {
     of::<ProtectionGroup>(id)
         .or_else(|| of::<DisasterInstance>(id))
         .or_else(|| of::<DRPlacementControl>(id))
-}
-
-pub(super) fn manifest<K: Resource<DynamicType = ()>>(
-    namespace: &str,
-    mut metadata: Value,
-    spec: Value,
-) -> Value {
-    metadata["namespace"] = json!(namespace);
-    json!({ "apiVersion": K::api_version(&()), "kind": K::kind(&()), "metadata": metadata, "spec": spec })
-}
-
-/// A merge patch of this very object, not of a later one of its name.
-pub(super) fn patch<K: Resource<DynamicType = ()>>(object: &K, spec: Value) -> Value {
-    let own = object.meta();
-    manifest::<K>(
-        meta::namespace(own),
-        json!({ "name": own.name, "uid": own.uid }),
-        spec,
-    )
 }

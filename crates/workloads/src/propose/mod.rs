@@ -3,9 +3,15 @@
 //! Nothing here does I/O. What the board does not tell is asked of [`Answers`]; the client answers, and proposes again.
 
 mod answers;
+pub mod clean_up;
 mod context;
+mod points;
 mod proposal;
 pub mod request;
+pub mod restore;
+pub mod schedule;
+pub mod take_point;
+pub mod test;
 
 pub use answers::{Answers, Question};
 pub use context::Context;
@@ -13,9 +19,21 @@ pub use proposal::{Blocker, BlockerKind, Proposal, WorkloadSteps, Write};
 
 /// What a user wants.
 #[derive(Clone, Debug)]
-pub enum Intent {}
+pub enum Intent {
+    Test(test::Test),
+    CleanUp(clean_up::CleanUp),
+    Restore(restore::NewRestore),
+    TakePoint(take_point::TakePoint),
+    SetSchedule(schedule::SetSchedule),
+}
 
 /// What it would do now, and the writes that ask for it.
-pub fn propose(_cx: &Context, intent: &Intent) -> Proposal {
-    match *intent {}
+pub fn propose(cx: &Context, intent: &Intent) -> Proposal {
+    match intent {
+        Intent::Test(asked) => test::propose(cx, asked),
+        Intent::CleanUp(asked) => clean_up::propose(cx, asked),
+        Intent::Restore(asked) => restore::propose(cx, asked),
+        Intent::TakePoint(asked) => take_point::propose(cx, asked),
+        Intent::SetSchedule(asked) => schedule::propose(cx, asked),
+    }
 }

@@ -9,3 +9,4 @@ mod dependents;
 mod fleet;
 mod points;
 mod report;
+mod test_failover;

@@ -2,26 +2,31 @@
 
 use std::collections::BTreeSet;
 
-use farshore_client::points;
-use farshore_common::object::text;
-use farshore_workloads::points::now::{Taking, point_name};
-use farshore_workloads::points::schedule::{Change, PointSchedule};
+use farshore_client::operations::Sender;
+use farshore_client::{requester, rest};
+use farshore_common::object;
+use farshore_site_recovery_api::recovery_points::REQUEST;
+use farshore_testudo_api::DisasterOperation;
+use farshore_workloads::points::now::Taking;
+use farshore_workloads::propose::schedule::{PointSchedule, SetSchedule};
+use farshore_workloads::propose::take_point::TakePoint;
+use farshore_workloads::propose::{BlockerKind, Intent, Proposal, propose};
 use serde_json::{Value, json};
 
 use super::sites;
-use super::subject::read;
+use super::subject::workload;
 use crate::cluster::host;
-use crate::commands::session::Hub;
+use crate::dr::context::Context;
+use crate::dr::inventory::Inventory;
 use crate::dr::object::{Kind, Object};
-use crate::dr::proposal::{MANAGER, Proposal, Write, generated, preview};
+use crate::dr::submit::{MANAGER, preview, proposer};
 use crate::exit::{Exit, advise};
 use crate::output::Confirmation;
-use crate::rest;
-use crate::wait::{self, Limit, Progress, line};
+use crate::wait::{self, Limit, Line, Progress, line};
 
 /// The same change of several workloads.
 pub struct Batch<'a> {
-    pub hub: &'a Hub,
+    pub cx: &'a Context,
     pub objects: &'a [Object],
     /// The words of the command that lists their points.
     pub list: String,
@@ -30,88 +35,101 @@ pub struct Batch<'a> {
 }
 
 impl Batch<'_> {
-    pub async fn schedule(&self, asked: &PointSchedule) -> anyhow::Result<()> {
-        let (hub, mut changes, mut zones) = (self.hub, Vec::new(), BTreeSet::new());
-        for object in self.objects {
-            let workload = read(hub, object).await?;
-            let around = points::surroundings(&hub.cluster.client, &workload).await?;
-            let mut change = asked.change(&workload, &around);
+    pub async fn schedule(
+        &self,
+        inventory: &Inventory,
+        asked: &PointSchedule,
+    ) -> anyhow::Result<()> {
+        let (hub, mut zones) = (&self.cx.hub, BTreeSet::new());
+        let intent = |id| {
+            let settings = asked.clone();
+            Intent::SetSchedule(SetSchedule { id, settings })
+        };
+        let mut proposals = self.propose(inventory, intent).await;
+        for (object, proposal) in self.objects.iter().zip(&mut proposals) {
             // The groups of a zone share its sites, so only the first is warned.
-            if let Ok(change) = &mut change
-                && !asked.off
+            if !asked.off
+                && proposal.blockers.is_empty()
                 && object.kind == Kind::ProtectionGroup
                 && zones.insert(&object.namespace)
             {
                 let missing = sites::warnings(hub, &object.namespace).await;
-                change.warnings.extend(missing);
+                proposal.warnings.extend(missing);
             }
-            changes.push(change);
         }
-        let title = if asked.off {
-            "Turn off the recovery points of"
-        } else {
-            "Keep recovery points of"
-        };
-        let Some(written) = self.submit(title, changes).await? else {
+        let Some(written) = self.submit(inventory, &proposals).await? else {
             return Ok(());
         };
-        let lines = Vec::from_iter(
-            self.objects
-                .iter()
-                .map(|it| format!("{} configured", it.reference)),
-        );
+        let lines = self.objects.iter();
+        let lines = Vec::from_iter(lines.map(|one| format!("{} configured", one.reference)));
         hub.print_all(&written, &lines.join("\n"))
     }
 
     /// Returns when every point is listed, so that a script can go on to its update.
-    pub async fn take(&self, keep: Option<&str>, limit: Limit) -> anyhow::Result<()> {
-        let (hub, now, mut changes) = (self.hub, host::clock().now(), Vec::new());
-        for object in self.objects {
-            let workload =
-                wait::until(&hub.cluster, limit, "No point was requested.", async || {
-                    let workload = read(hub, object).await?;
-                    Ok(match workload.is_turning_points_on() && !self.dry_run {
-                        true => Progress {
-                            lines: vec![line(&object.reference, "Waiting for the operator", None)],
-                            end: None,
-                        },
-                        false => Progress {
-                            lines: Vec::new(),
-                            end: Some(workload),
-                        },
-                    })
-                });
-            let metadata = generated(&object.namespace, &object.name, "point");
-            changes.push(workload.await?.take_point(keep, now, metadata));
+    pub async fn take(
+        &self,
+        mut inventory: Inventory,
+        keep: Option<String>,
+        limit: Limit,
+    ) -> anyhow::Result<()> {
+        let hub = &self.cx.hub;
+        if !self.dry_run && !self.turning_points_on(&inventory)?.is_empty() {
+            let poll = async || {
+                let inventory = self.cx.poll().await?;
+                let lines = self.turning_points_on(&inventory)?;
+                let end = lines.is_empty().then_some(inventory);
+                Ok(Progress { lines, end })
+            };
+            inventory = wait::until(&hub.cluster, limit, "No point was requested.", poll).await?;
         }
-        let Some(written) = self.submit("Take a recovery point of", changes).await? else {
+        let intent = |id| {
+            let keep = keep.clone();
+            Intent::TakePoint(TakePoint { id, keep })
+        };
+        let proposals = self.propose(&inventory, intent).await;
+        let Some(written) = self.submit(&inventory, &proposals).await? else {
             return Ok(());
         };
-        let name = point_name(now);
         let (results, shown) = hub
-            .until(limit, &self.list, async || self.poll(&written, &name).await)
+            .until(limit, &self.list, async || self.poll(&written).await)
             .await?;
         hub.print(&json!({ "workloads": results }), &shown)?;
-        if results.iter().any(|it| it["point"].is_null()) {
+        if results.iter().any(|result| result["point"].is_null()) {
             return Err(hub.error(Exit::Error, "a recovery point has failed", &self.list));
         }
         Ok(())
     }
 
+    /// A line for each workload whose operator has yet to see that points are on.
+    fn turning_points_on(&self, inventory: &Inventory) -> anyhow::Result<Vec<Line>> {
+        let mut lines = Vec::new();
+        for object in self.objects {
+            if workload(inventory, object)?.is_turning_points_on() {
+                lines.push(line(&object.reference, "Waiting for the operator", None));
+            }
+        }
+        Ok(lines)
+    }
+
     /// Ends with the result for each workload, as JSON and as text.
-    async fn poll(
-        &self,
-        written: &[Value],
-        name: &str,
-    ) -> anyhow::Result<Progress<(Vec<Value>, String)>> {
-        let (mut lines, mut results) = (Vec::new(), Vec::new());
+    async fn poll(&self, written: &[Value]) -> anyhow::Result<Progress<(Vec<Value>, String)>> {
+        let (inventory, mut lines, mut results) = (self.cx.poll().await?, Vec::new(), Vec::new());
+        inventory.ensure_complete()?;
         for (object, request) in self.objects.iter().zip(written) {
-            let (workload, reference) = (read(self.hub, object).await?, &object.reference);
-            let (sync, taking) = if text(&request["kind"]) == "DisasterOperation" {
-                let sync = rest::get(&self.hub.cluster.client, &rest::path_of(request)).await?;
-                let taking = workload.synced_point(&rest::typed(sync.clone())?);
-                (sync, taking)
+            let (workload, reference) = (workload(&inventory, object)?, &object.reference);
+            let (sync, taking) = if object.kind == Kind::DisasterInstance {
+                let client = &self.cx.hub.cluster.client;
+                let (namespace, name) = (object::namespace(request), object::name(request));
+                let sync = match inventory
+                    .resources
+                    .find::<DisasterOperation>(namespace, name)
+                {
+                    Some(sync) => sync.clone(),
+                    None => rest::typed(rest::get(client, &rest::path_of(request)).await?)?,
+                };
+                (json!(sync), workload.synced_point(&sync))
             } else {
+                let name = object::annotation(request, REQUEST);
                 (Value::Null, workload.requested_point(name))
             };
             lines.push(match taking {
@@ -130,66 +148,59 @@ impl Batch<'_> {
         Ok(Progress { lines, end })
     }
 
+    /// One for each workload, whose dry runs are sent side by side.
+    async fn propose(
+        &self,
+        inventory: &Inventory,
+        intent: impl Fn(String) -> Intent,
+    ) -> Vec<Proposal> {
+        let intents = Vec::from_iter(self.objects.iter().map(|object| intent(object.id.clone())));
+        let decided = proposer(&self.cx.hub, inventory)
+            .decide(|cx| Vec::from_iter(intents.iter().map(|intent| propose(cx, intent))));
+        let mut proposals = decided.await;
+        // The flags have been parsed, so what is left is a refusal for this workload.
+        for blocker in proposals.iter_mut().flat_map(|one| &mut one.blockers) {
+            if blocker.kind == BlockerKind::Invalid {
+                blocker.kind = BlockerKind::Conflict;
+            }
+        }
+        proposals
+    }
+
     /// Writes nothing unless the hub would accept every change. Returns one object for each, or None after a dry run.
     async fn submit(
         &self,
-        title: &str,
-        changes: Vec<Result<Change, String>>,
+        inventory: &Inventory,
+        proposals: &[Proposal],
     ) -> anyhow::Result<Option<Vec<Value>>> {
-        let (client, mut proposals) = (&self.hub.cluster.client, Vec::new());
-        for (object, change) in self.objects.iter().zip(&changes) {
-            let proposal =
-                Proposal::new(&object.reference, format!("{title} {}", object.reference));
-            proposals.push(match change {
-                Ok(change) => {
-                    points::check(client, change).await?;
-                    describe(proposal, change)
-                }
-                Err(why) => proposal.blocked(why),
-            });
-        }
-        preview(self.hub, &proposals, self.dry_run, false)?;
+        let hub = &self.cx.hub;
+        preview(hub, inventory, proposals, self.dry_run, false)?;
         if self.dry_run {
             return Ok(None);
         }
-        let changes = Vec::from_iter(changes.into_iter().flatten());
-        if changes.iter().any(|it| it.loss.is_some()) {
+        if proposals.iter().any(|one| one.destructive) {
             self.confirmation
                 .ask("This can delete recovery points. Continue?")?;
-        } else if changes.iter().any(|it| !it.warnings.is_empty()) {
+        } else if proposals.iter().any(|one| !one.warnings.is_empty()) {
             self.confirmation.ask_on_terminal("Continue?")?;
         }
+        let user = requester::name(&hub.cluster.client).await;
+        let sender = Sender {
+            hub: &hub.cluster.client,
+            manager: MANAGER,
+            user: user.as_deref(),
+            now: host::clock().now(),
+        };
         let mut written = Vec::new();
-        for change in &changes {
-            let objects = points::apply(client, change, MANAGER)
-                .await
-                .map_err(|error| {
-                    let advice = format!(
-                        "The change may have been made in part. Run: {}",
-                        self.hub.command(&self.list)
-                    );
-                    advise(&self.hub.failed(error.into()), &advice)
-                })?;
-            written.extend(objects.into_iter().next());
+        for proposal in proposals {
+            let mut sent = sender.send(&proposal.writes).await.map_err(|unsent| {
+                let list = hub.command(&self.list);
+                let advice = format!("The change may have been made in part. Run: {list}");
+                advise(&hub.failed(unsent.error.into()), &advice)
+            })?;
+            // A new DisasterPolicy comes before its instance.
+            written.extend(sent.pop().map(|last| last.object));
         }
         Ok(Some(written))
     }
-}
-
-fn describe(mut proposal: Proposal, change: &Change) -> Proposal {
-    proposal.steps.clone_from(&change.steps);
-    proposal.steps.extend(
-        change
-            .loss
-            .iter()
-            .map(|loss| format!("Data at risk: {loss}")),
-    );
-    proposal.warnings.clone_from(&change.warnings);
-    proposal
-        .writes
-        .extend(change.create.clone().map(Write::Create));
-    proposal
-        .writes
-        .extend(change.patch.clone().map(Write::Patch));
-    proposal
 }

@@ -3,14 +3,13 @@
 use farshore_common::points::Point;
 use farshore_common::words::{self, moment};
 use farshore_workloads::points::{PointNote, RecoveryPoints};
-use futures::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;
 use serde_json::json;
 
-use super::subject::read;
+use super::subject::workload;
 use crate::commands::session::Hub;
+use crate::dr::inventory::Inventory;
 use crate::dr::object::Object;
-use crate::dr::progress::CONCURRENCY;
 use crate::table::{cell, table};
 use crate::time;
 
@@ -21,14 +20,14 @@ struct Listed<'a> {
     found: RecoveryPoints,
 }
 
-pub async fn print(hub: &Hub, objects: &[Object]) -> anyhow::Result<()> {
-    let reads = stream::iter(objects).map(|object| async move {
-        anyhow::Ok(Listed {
+pub fn print(hub: &Hub, inventory: &Inventory, objects: &[Object]) -> anyhow::Result<()> {
+    let mut all = Vec::new();
+    for object in objects {
+        all.push(Listed {
             reference: &object.reference,
-            found: read(hub, object).await?.points(),
-        })
-    });
-    let all: Vec<Listed> = reads.buffered(CONCURRENCY).try_collect().await?;
+            found: workload(inventory, object)?.points_on(&inventory.board, &object.id),
+        });
+    }
     hub.print(&json!({ "workloads": all }), &text(&all, hub.is_brief()))
 }
 

@@ -7,8 +7,8 @@ mod sites;
 pub mod subject;
 
 use clap::ArgGroup;
-use farshore_workloads::points::schedule::PointSchedule;
-pub use selection::{PointOptions, describe};
+use farshore_workloads::propose::schedule::PointSchedule;
+pub use selection::{PointOptions, refuse_missing};
 
 use self::change::Batch;
 use super::context::Context;
@@ -71,7 +71,7 @@ impl Points {
     pub async fn run(self, cx: &Context) -> anyhow::Result<()> {
         let (hub, inventory) = (&cx.hub, cx.read_for(self.name.as_slice()).await?);
         let Some(name) = &self.name else {
-            return list::print(hub, &subject::all(cx, &inventory).await?).await;
+            return list::print(hub, &inventory, &subject::all(cx, &inventory));
         };
         let asked = PointSchedule {
             every: self.every,
@@ -82,20 +82,20 @@ impl Points {
             off: self.off,
         };
         let only_lists = !self.now && asked == PointSchedule::default();
-        let named = subject::find(cx, &inventory, name).await;
+        let named = subject::find(cx, &inventory, name);
         let has_points = named
             .as_ref()
             .is_ok_and(|it| it.vm.is_none() || it.parent.is_some());
         if only_lists && !has_points {
-            let groups = subject::former_groups(cx, &inventory, name).await?;
+            let groups = subject::former_groups(cx, &inventory, name);
             if !groups.is_empty() {
-                return list::print(hub, &groups).await;
+                return list::print(hub, &inventory, &groups);
             }
         }
         let named = named?;
         let mut objects = subject::workloads(&inventory, &named);
         if only_lists {
-            return list::print(hub, &objects).await;
+            return list::print(hub, &inventory, &objects);
         }
         anyhow::ensure!(!objects.is_empty(), "{} has no workloads", named.reference);
         if objects.iter().any(|it| it.kind != Kind::Drpc) {
@@ -106,17 +106,18 @@ impl Points {
                 ));
             }
         }
+        objects.iter().try_for_each(subject::require_points)?;
         let batch = Batch {
-            hub,
+            cx,
             objects: &objects,
             list: format!("points {}", named.reference),
             dry_run: self.dry_run,
             confirmation: self.confirmation,
         };
         if self.now {
-            batch.take(asked.keep.as_deref(), self.timeout).await
+            batch.take(inventory, asked.keep, self.timeout).await
         } else {
-            batch.schedule(&asked).await
+            batch.schedule(&inventory, &asked).await
         }
     }
 }

@@ -1,14 +1,9 @@
 //! The flags that select a point.
 
-use farshore_common::points::Point;
-use farshore_common::words::moment;
-use farshore_site_recovery_api::VmRef;
-use farshore_workloads::points::{Selection, Workload};
+use farshore_workloads::points::Selection;
+use farshore_workloads::propose::{BlockerKind, Proposal};
 use jiff::Timestamp;
 
-use super::subject::read;
-use crate::commands::session::Hub;
-use crate::dr::object::Object;
 use crate::exit::Exit;
 use crate::time;
 
@@ -24,25 +19,9 @@ pub struct PointOptions {
 
 impl PointOptions {
     /// None without either flag.
-    pub async fn select(
-        &self,
-        hub: &Hub,
-        object: &Object,
-        vms: &[VmRef],
-    ) -> anyhow::Result<Option<(Workload, Point)>> {
-        let named = self.point.as_deref().map(Selection::Named);
-        let Some(selection) = named.or(self.before.map(Selection::Before)) else {
-            return Ok(None);
-        };
-        let (workload, name) = (read(hub, object).await?, &object.reference);
-        let point = workload.select(selection, vms).map_err(|why| {
-            let next = match workload.points().points.is_empty() {
-                true => String::new(),
-                false => format!(" Run: {}", hub.command(&format!("points {name}"))),
-            };
-            Exit::Refused.because(format!("{name}: {why}{next}"))
-        })?;
-        Ok(Some((workload, point)))
+    pub fn selection(&self) -> Option<Selection> {
+        let named = self.point.clone().map(Selection::Named);
+        named.or(self.before.map(Selection::Before))
     }
 
     /// The time for the run of a plan.
@@ -55,9 +34,11 @@ impl PointOptions {
     }
 }
 
-/// A point in a sentence.
-pub fn describe(point: &Point) -> String {
-    let end = farshore_common::meta::time(point.end());
-    let (at, age) = (moment(end.0), time::age(&end));
-    format!("point {} of {at} ({age} ago)", point.name)
+/// A point or a VM that a flag selects in vain has the exit code of a refusal.
+pub fn refuse_missing(proposal: &mut Proposal) {
+    for blocker in &mut proposal.blockers {
+        if blocker.kind == BlockerKind::NotFound && blocker.field.is_some() {
+            blocker.kind = BlockerKind::Conflict;
+        }
+    }
 }

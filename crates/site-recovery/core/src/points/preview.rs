@@ -159,15 +159,19 @@ pub(super) fn load(settings: &Settings, snapshots: i64) -> f64 {
 }
 
 /// The costs of a point as the hub knows them. What depends on the storage is known only once the site takes points.
-pub fn estimate(
+pub fn estimate<'a>(
     group: &ProtectionGroup,
-    all_groups: &[ProtectionGroup],
-    requests: &[ProtectionRequest],
+    all_groups: impl IntoIterator<Item = &'a ProtectionGroup>,
+    requests: impl IntoIterator<Item = &'a ProtectionRequest>,
 ) -> PointCosts {
     let home = &group.metadata.namespace;
-    let requests = requests.iter().filter(|it| it.metadata.namespace == *home);
-    let by_name = BTreeMap::from_iter(requests.clone().map(|it| (meta::name(&it.metadata), it)));
-    let by_vm = BTreeMap::from_iter(requests.map(|it| (it.vm(), it)));
+    let requests = Vec::from_iter(
+        requests
+            .into_iter()
+            .filter(|it| it.metadata.namespace == *home),
+    );
+    let by_name = BTreeMap::from_iter(requests.iter().map(|&it| (meta::name(&it.metadata), it)));
+    let by_vm = BTreeMap::from_iter(requests.iter().map(|&it| (it.vm(), it)));
     let members = |group: &ProtectionGroup| {
         Vec::from_iter(group.spec.members.iter().filter_map(|member| {
             match &member.protection_request_ref {
