@@ -157,6 +157,7 @@ pub struct Unsent {
 
 impl Sender<'_> {
     /// The members of a Ramen group wait for each other, so several patches are all tried as a dry run before the first counts.
+    /// Creates are sent first.
     pub async fn send(self, writes: &[Write]) -> Result<Vec<Sent>, Box<Unsent>> {
         let patches = Vec::from_iter(
             writes
@@ -169,7 +170,21 @@ impl Sender<'_> {
             unsent.sent.clear();
             return Err(unsent);
         }
-        self.send_all(Vec::from_iter(writes), "").await
+        // A patch may name what is created.
+        let (creates, others): (Vec<_>, Vec<_>) = writes
+            .iter()
+            .partition(|write| matches!(write, Write::Create(_)));
+        let mut sent = self.send_all(creates, "").await?;
+        match self.send_all(others, "").await {
+            Ok(later) => {
+                sent.extend(later);
+                Ok(sent)
+            }
+            Err(mut unsent) => {
+                unsent.sent.splice(..0, sent);
+                Err(unsent)
+            }
+        }
     }
 
     async fn send_all(self, writes: Vec<&Write>, query: &str) -> Result<Vec<Sent>, Box<Unsent>> {

@@ -4,6 +4,7 @@ use crate::response_types;
 
 response_types! {
     /// What to do next. Each `id` is that of a row of the board.
+    #[derive(serde::Deserialize)]
     #[serde(tag = "verb", rename_all_fields = "camelCase")]
     #[schemars(rename = "NextAction")]
     pub enum Action {

@@ -7,14 +7,13 @@ use axum::extract::{FromRequestParts, RawPathParams};
 use farshore_client::rest;
 use farshore_common::text::is_name;
 use farshore_site_recovery_api::names;
-use farshore_workloads::board::objects::path_in;
 use http::request::Parts;
 
 use serde_json::{Value, json};
 
 use crate::Console;
 use farshore_workloads::board::operations::{REQUESTED_BY, REQUESTER_CHECKED};
-use farshore_workloads::board::rows::{Engine, GapCause};
+use farshore_workloads::board::rows::GapCause;
 
 use crate::error::{ApiError, Result};
 use crate::hub::{self, Hub, Kind};
@@ -52,20 +51,6 @@ impl Call {
                 names,
             }),
             false => Err(bad()),
-        }
-    }
-
-    /// The call that the engine's own route would get for the plan or workload with this id.
-    pub(super) fn about(&self, engine: Engine, id: &str) -> Self {
-        let (namespace, name) = path_in(id).split_once('/').unwrap_or_default();
-        let zone = namespace.strip_prefix("dr-").unwrap_or(namespace);
-        let names = match engine {
-            Engine::SiteRecovery => [("zone", zone), ("group", name)],
-            _ => [("namespace", namespace), ("name", name)],
-        };
-        Self {
-            names: names.map(|(key, name)| (key.into(), name.into())).into(),
-            ..self.clone()
         }
     }
 
@@ -116,13 +101,6 @@ impl Call {
         let path = hub::path::<K>(&self.namespace(), self.object_name())?;
         let deleted = rest::delete(&self.hub().client, &path, None).await;
         Ok(vec![deleted.map_err(hub::may_have_arrived)?])
-    }
-
-    /// The warnings of the hub's webhooks for a request about that object, which is not created.
-    pub async fn dry_run<K: Kind>(&self, spec: Value) -> Result<Vec<String>> {
-        let new = json!({"metadata": self.metadata(self.object_name()), "spec": spec});
-        let path = hub::collection::<K>(Some(&self.namespace()))?;
-        Ok(rest::warnings(&self.hub().client, &path, &hub::typed::<K>(new)).await?)
     }
 
     /// The board, with the path's namespace on it if the user may see that.

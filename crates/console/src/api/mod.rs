@@ -1,5 +1,6 @@
 //! The REST API under `/api/v1`. This table is both the router and the OpenAPI document.
 
+mod actions;
 mod call;
 mod candidates;
 mod endpoints;
@@ -20,7 +21,6 @@ mod split_brain;
 mod test_failover;
 mod testudo;
 mod typed;
-mod unplanned;
 mod workload_cluster;
 
 use std::sync::Arc;
@@ -59,6 +59,8 @@ fn table() -> Endpoints {
     api.read("/health/replication", "List protected workloads with their data at risk, worst first", read::overview);
     api.read("/health/components", "Get the health of the operators on the hub", read::components);
 
+    api.ask("/actions/plan", "Preview a failover, a failback or a Testudo operation, by its recovery plan if it has one", actions::plan);
+    api.change(Method::POST, "/actions", "Request the action of a preview", actions::start);
     api.read("/outages/{cluster}/plan", "Preview the failover of everything that was active on an unreachable cluster", site_failover::plan);
     api.batch("/outages/{cluster}/failover", "Fail the workloads of an unreachable cluster over", site_failover::start);
 

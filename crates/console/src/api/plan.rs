@@ -6,11 +6,7 @@ use std::time::Duration;
 use super::Call;
 use crate::live::Snapshot;
 use farshore_workloads::action::Next;
-use farshore_workloads::assess::Assessment;
-use farshore_workloads::board::operations::{Sort, last_good};
-use farshore_workloads::board::{Board, Unusable};
-pub use farshore_workloads::propose::WorkloadSteps as Planned;
-use farshore_workloads::propose::{Blocker, Proposal};
+use farshore_workloads::propose::{Blocker, Proposal, WorkloadSteps};
 use farshore_workloads::response_types;
 
 response_types! {
@@ -28,7 +24,7 @@ response_types! {
         pub destructive: bool,
         pub steps: Vec<String>,
         /// What happens to each VM or application.
-        pub workloads: Vec<Planned>,
+        pub workloads: Vec<WorkloadSteps>,
         /// Such as `Fail over di/shop from east to west`.
         pub title: String,
         /// The blockers, each with the input that it is about and the action that helps.
@@ -59,60 +55,10 @@ impl From<Proposal> for Plan {
     }
 }
 
-impl From<Assessment> for Plan {
-    fn from(found: Assessment) -> Self {
-        Self {
-            blockers: found.blockers(),
-            cautions: found.warnings(),
-            downtime: found.downtime,
-            data_at_risk: found.data_at_risk,
-            destructive: found.destructive,
-            steps: found.steps,
-            ..Self::default()
-        }
-    }
-}
-
-impl Plan {
-    pub(super) fn blocked(why: &str) -> Self {
-        Self {
-            blockers: vec![why.into()],
-            ..Self::default()
-        }
-    }
-}
-
-/// What the board adds to a plan.
-pub struct BoardSummary {
-    /// Estimated from the subject's last failover.
-    pub downtime: String,
-    pub unusable: Vec<Unusable>,
-}
-
 /// The board if it can be had soon. No plan waits for it, or fails for want of it.
 pub async fn snapshot_if_ready(call: &Call) -> Option<Arc<Snapshot>> {
     tokio::time::timeout(Duration::from_secs(2), call.snapshot())
         .await
         .ok()?
         .ok()
-}
-
-impl BoardSummary {
-    pub async fn of(call: &Call, subject: &str) -> Self {
-        let (snapshot, empty) = (snapshot_if_ready(call).await, Board::default());
-        let board = snapshot.as_ref().map_or(&empty, |snapshot| &snapshot.board);
-        let own = board.subjects().into_iter().find(|row| row.id == subject);
-        let unusable = board.unusable(own.map_or("", |own| &own.pair));
-        Self {
-            downtime: match last_good(&board.operations, subject, Sort::Failover)
-                .and_then(|last| last.seconds())
-            {
-                Some(seconds) => {
-                    format!("The last failover or relocation took {seconds} s in total.")
-                }
-                None => "Unknown: no completed failover is on record.".into(),
-            },
-            unusable,
-        }
-    }
 }

@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::dns::Dns;
-use crate::plan::{Approval, Check, Fingerprint, Mode, Prediction, RecoveryPlanSpec};
+use crate::plan::{Approval, Check, Fingerprint, Mode, Prediction, RecoveryPlan, RecoveryPlanSpec};
 
 /// Executes a RecoveryPlan once, with the permissions of the user who created the run. When it has ended, it is the record.
 /// Only paused, abort and approvals can change.
@@ -316,6 +316,31 @@ pub struct DataLoss {
     pub seconds: Option<i64>,
     /// What the engine knows.
     pub message: String,
+}
+
+impl RecoveryRunSpec {
+    /// A run of the plan as it is now, with no switch set. It is refused if the plan is changed or replaced first.
+    pub fn new(plan: &RecoveryPlan, mode: Mode, target_cluster: &str) -> Self {
+        Self {
+            plan_ref: LocalRef {
+                name: meta::name(&plan.metadata).into(),
+            },
+            mode,
+            before: None,
+            target_cluster: Some(target_cluster.into()),
+            plan_generation: plan.metadata.generation,
+            plan_uid: plan.metadata.uid.clone(),
+            reason: None,
+            paused: false,
+            abort: false,
+            approvals: Vec::new(),
+            requested_by: None,
+            skip_undo_point: false,
+            fail_back: false,
+            force: false,
+            automatic: false,
+        }
+    }
 }
 
 impl RecoveryRun {

@@ -46,6 +46,9 @@ pub struct Preview {
     /// Of a restore: what returns with `spec.failBack`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failback: Option<WayBack>,
+    /// The names of the runs that it would end. Its cautions have them too.
+    #[serde(skip)]
+    pub aborts: Vec<String>,
 }
 
 /// The recovery points that a run would start from.
@@ -170,11 +173,15 @@ pub fn preview(
         }
         _ => None,
     };
+    let mut aborts = Vec::new();
     for other in history {
         let name = meta::name(&other.metadata);
         match (other.has_ended(), loss::overtakes(&scope, &other)) {
             (true, _) => {}
-            (_, true) => cautions.push(format!("This aborts run {name}, which has not ended.")),
+            (_, true) => {
+                cautions.push(format!("This aborts run {name}, which has not ended."));
+                aborts.push(name.to_owned());
+            }
             (_, false) => blockers.push(format!(
                 "Run {name} of this plan has not ended. Wait for it, or abort it."
             )),
@@ -196,6 +203,7 @@ pub fn preview(
         data_at_risk: at_risk.chain(discarded).collect(),
         points,
         failback,
+        aborts,
     })
 }
 

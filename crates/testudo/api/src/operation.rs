@@ -148,6 +148,24 @@ impl DisasterOperationSpec {
         }
     }
 
+    /// An operation of this type on an instance, with no switch set.
+    pub fn on_instance(instance: &str, operation_type: OperationType) -> Self {
+        Self {
+            instance_name: Some(instance.into()),
+            ..Self::of(operation_type)
+        }
+    }
+
+    /// As a manifest has it, without the switches that are not set. The CRD of an earlier operator may lack those.
+    pub fn smallest(&self) -> serde_json::Value {
+        let unset = serde_json::json!(Self::of(self.operation_type));
+        let mut spec = serde_json::json!(self);
+        if let Some(fields) = spec.as_object_mut() {
+            fields.retain(|name, value| name == "operationType" || *value != unset[name]);
+        }
+        spec
+    }
+
     /// The planned restore of an instance's recovery point, with an undo point.
     pub fn restore(instance: &str, point: &str) -> Self {
         Self {

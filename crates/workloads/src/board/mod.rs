@@ -19,6 +19,7 @@ mod site_recovery;
 pub mod split_brain;
 mod superseded;
 mod testudo;
+mod unfinished;
 mod verdict;
 mod verification;
 pub mod witness;
@@ -102,7 +103,10 @@ impl Board {
             operations: operations::all(objects),
             components: components(objects, now),
             gaps: objects.gaps.clone(),
-            plans: objects.all().map(plans::row).collect(),
+            plans: objects
+                .all()
+                .map(|plan| plans::row(objects, plan))
+                .collect(),
             runs: runs::all(objects),
             plan_gaps: objects.plan_gaps.clone(),
             ..Self::default()

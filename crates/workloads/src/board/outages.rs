@@ -90,6 +90,14 @@ pub fn runs_from(objects: &HubObjects, board: &Board, cluster: &str, mode: Mode)
     runs
 }
 
+/// The recoveries of a plan's workloads, for a user who cannot run it.
+pub fn without_plan(board: &Board, cluster: &str, run: &Recovery) -> Vec<Recovery> {
+    let mut loss = Loss::of(board, cluster);
+    loss.left
+        .retain(|id, _| run.workloads.iter().any(|own| own == id));
+    loss.of_workloads()
+}
+
 struct Loss<'a> {
     board: &'a Board,
     mode: Mode,
@@ -118,6 +126,12 @@ impl<'a> Loss<'a> {
 
     fn recoveries(mut self, objects: &HubObjects) -> Vec<Recovery> {
         let mut all = self.of_plans(objects);
+        all.extend(self.of_workloads());
+        all
+    }
+
+    fn of_workloads(mut self) -> Vec<Recovery> {
+        let mut all = Vec::new();
         while let Some((_, subject)) = self.left.pop_first() {
             all.push(self.of_workload(subject));
         }

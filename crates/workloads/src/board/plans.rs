@@ -15,11 +15,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{Resource, ResourceExt};
 
 use super::objects::{id, id_of, namespace_of};
+use super::unfinished::{self, LOCATION};
 use super::{Health, HubObjects, Verdict, unmet};
 use crate::response_types;
 
-/// The check that a workload gets when it runs on the recovery site and others do not.
-const LOCATION: &str = "Location";
+const FAILED_OVER: &str = "Failed over";
 pub(super) const NOT_READY: &str = "Not ready";
 
 response_types! {
@@ -85,10 +85,12 @@ response_types! {
     pub struct RunChoice {
         pub mode: Mode,
         pub target_cluster: String,
+        /// Whether the workloads are there already, so that it only runs the steps that are left.
+        pub finishes: bool,
     }
 }
 
-pub(super) fn row(plan: &RecoveryPlan) -> PlanRow {
+pub(super) fn row(objects: &HubObjects, plan: &RecoveryPlan) -> PlanRow {
     let (namespace, status) = (namespace_of(plan), plan.status.clone().unwrap_or_default());
     let is_current = status.observed_generation == plan.metadata.generation;
     let verdict = |type_| {
@@ -98,17 +100,40 @@ pub(super) fn row(plan: &RecoveryPlan) -> PlanRow {
         };
         of_reason(&found.reason).because(found.message.clone())
     };
+    let unfinished = unfinished::find(objects, plan);
+    let mut readiness = verdict(condition::READY);
+    match &unfinished {
+        Some(left) if readiness.health >= Health::Warning => {
+            readiness = Health::Warning
+                .is("Unfinished")
+                .because(left.message.clone());
+        }
+        None if readiness.health == Health::Ok
+            && status.target_cluster.as_ref() == Some(&plan.spec.primary.name) =>
+        {
+            readiness.state = FAILED_OVER.into();
+        }
+        _ => {}
+    }
+    let finishing = unfinished.map(|left| RunChoice {
+        mode: left.mode,
+        target_cluster: left.site.into(),
+        finishes: true,
+    });
     PlanRow {
         id: id_of(plan),
         namespace: namespace.into(),
         name: plan.name_any(),
         primary_cluster: plan.spec.primary.name.clone(),
         recovery_cluster: plan.spec.recovery.name.clone(),
-        verdict: stalled(plan).unwrap_or_else(|| verdict(condition::READY)),
+        verdict: stalled(plan).unwrap_or(readiness),
         verification: verdict(condition::VERIFIED),
         steps: plan.spec.steps.iter().map(step).collect(),
         checks: checks(&status),
-        choices: choices(plan, &status),
+        choices: finishing
+            .into_iter()
+            .chain(choices(plan, &status))
+            .collect(),
         last_verified: status.last_verified.map(|last| PassedTest {
             run: id::<farshore_plan_api::RecoveryRun>(namespace, &last.run),
             time: last.time,
@@ -144,7 +169,7 @@ pub(super) fn expected_state(objects: &HubObjects, plan: &PlanRow) -> Option<&'s
     };
     let mut failed = plan.checks.iter().filter(|it| blocks(it));
     let has_failed_over = plan.target_cluster.as_ref() == Some(&plan.primary_cluster);
-    (has_failed_over && failed.all(is_expected)).then_some("Failed over")
+    (has_failed_over && failed.all(is_expected)).then_some(FAILED_OVER)
 }
 
 fn of_reason(given: &str) -> Verdict {
@@ -202,6 +227,7 @@ fn choices(plan: &RecoveryPlan, status: &RecoveryPlanStatus) -> Vec<RunChoice> {
     let choice = |(mode, target): (Mode, &String)| RunChoice {
         mode,
         target_cluster: target.clone(),
+        finishes: false,
     };
     all.into_iter().map(choice).collect()
 }

@@ -5,13 +5,19 @@
 mod answers;
 pub mod clean_up;
 mod context;
+pub mod failover;
+pub mod offered;
+pub mod outage;
 mod points;
 mod proposal;
 pub mod request;
 pub mod restore;
+pub mod run;
 pub mod schedule;
+pub mod site;
 pub mod take_point;
 pub mod test;
+pub mod workload;
 
 pub use answers::{Answers, Question};
 pub use context::Context;
@@ -20,6 +26,9 @@ pub use proposal::{Blocker, BlockerKind, Proposal, WorkloadSteps, Write};
 /// What a user wants.
 #[derive(Clone, Debug)]
 pub enum Intent {
+    Failover(failover::Failover),
+    Operate(workload::instance::Operate),
+    Run(run::NewRun),
     Test(test::Test),
     CleanUp(clean_up::CleanUp),
     Restore(restore::NewRestore),
@@ -30,6 +39,9 @@ pub enum Intent {
 /// What it would do now, and the writes that ask for it.
 pub fn propose(cx: &Context, intent: &Intent) -> Proposal {
     match intent {
+        Intent::Failover(asked) => failover::propose(cx, asked),
+        Intent::Operate(asked) => failover::operate(cx, asked),
+        Intent::Run(asked) => run::propose(cx, asked),
         Intent::Test(asked) => test::propose(cx, asked),
         Intent::CleanUp(asked) => clean_up::propose(cx, asked),
         Intent::Restore(asked) => restore::propose(cx, asked),

@@ -22,6 +22,8 @@ pub struct Proposal {
     /// Whether it can lose data.
     pub destructive: bool,
     pub warnings: Vec<String>,
+    /// Whether it would wait, until the cause in one of its warnings is fixed.
+    pub stalls: bool,
     /// Why it is not sent.
     pub blockers: Vec<Blocker>,
     /// What else depends on the subject and is affected, each as a sentence.
@@ -138,6 +140,14 @@ impl Proposal {
 
     pub fn blocked(mut self, blocker: Blocker) -> Self {
         self.blockers.push(blocker);
+        self
+    }
+
+    /// For a request that is equal to the one of this name, which is running.
+    pub fn joining(mut self, name: &str) -> Self {
+        self.warnings.push(format!(
+            "{name} asks for the same and has not ended, so no second request is made."
+        ));
         self
     }
 

@@ -73,23 +73,37 @@ pub fn same<K: Resource<DynamicType = ()>>(object: &K, spec: Value) -> Value {
 pub fn new<K: Request>(
     objects: &HubObjects,
     namespace: &str,
-    (subject, what): (&str, &str),
+    subject_and_what: (&str, &str),
     spec: impl Serialize,
 ) -> Value {
-    let spec = json!(spec);
-    let name = match running::<K>(objects, namespace, &spec) {
-        Some(equal) => equal.name_any(),
-        None => {
+    replacing::<K>(objects, namespace, subject_and_what, &json!(spec), &[])
+}
+
+/// As [`new`], for a request that ends those with the names `replaced`. It joins none of them.
+pub fn replacing<K: Request>(
+    objects: &HubObjects,
+    namespace: &str,
+    (subject, what): (&str, &str),
+    spec: &Value,
+    replaced: &[String],
+) -> Value {
+    let is_replaced = |other: &K| replaced.contains(&other.name_any());
+    let name = match running::<K>(objects, namespace, spec) {
+        Some(equal) if !is_replaced(equal) => equal.name_any(),
+        _ => {
             let prefix = prefix(subject, what);
-            let earlier = objects
-                .within::<K>(namespace)
-                .filter(|other| other.name_any().starts_with(&prefix) && is_finished(*other));
+            let earlier = objects.within::<K>(namespace).filter(|other| {
+                other.name_any().starts_with(&prefix) && (is_finished(*other) || is_replaced(other))
+            });
             let mut earlier = Vec::from_iter(earlier.map(ResourceExt::uid));
             earlier.sort();
-            prefix + &suffix(&json!([essence(&spec), earlier]))
+            prefix + &suffix(&json!([essence(spec), earlier]))
         }
     };
-    manifest::<K>(json!({ "namespace": namespace, "name": name }), spec)
+    manifest::<K>(
+        json!({ "namespace": namespace, "name": name }),
+        spec.clone(),
+    )
 }
 
 /// The request that asks for the same as this spec, and is not over.

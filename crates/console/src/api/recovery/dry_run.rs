@@ -1,33 +1,23 @@
-//! What a run would do: the preview of `pgctl run start --dry-run`, and what would keep the run from starting.
+//! What a run would do, and what would keep it from starting.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use farshore_client::plans::decide;
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::{Check, CheckResult, Mode, Prediction};
 use farshore_plan_api::run::StepPoint;
-use farshore_plan_core::preview::{Preview, preview};
+use farshore_plan_core::preview::Preview;
+use farshore_workloads::board::runs::RunStep;
+use farshore_workloads::propose::Proposal;
+use farshore_workloads::propose::run::{self, NewRun};
+use farshore_workloads::response_types;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use tokio::time::Instant;
 
 use super::refusal::sentence;
-use super::start::NewRun;
-use super::{answers, engine_checks};
 use crate::api::Call;
-use crate::api::plan::{Plan, snapshot_if_ready};
+use crate::api::operate::Known;
 use crate::error::{ApiError, Result};
-
-use farshore_workloads::assess::restore::NO_UNDO_POINTS;
-use farshore_workloads::board::runs::RunStep;
-use farshore_workloads::response_types;
-
-/// The check of a workload whose volumes on the target a failback overwrites.
-const RESYNC: &str = "Resync";
-/// For the engines' checks of an unplanned run.
-const ENGINE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The run to preview.
 #[derive(Deserialize, JsonSchema)]
@@ -81,72 +71,34 @@ response_types! {
 }
 
 pub async fn of(call: Call, asked: DryRunRequest) -> Result<DryRun> {
-    let mut dry_run = without_engines(
-        &call,
-        asked.mode,
-        asked.target_cluster.as_deref(),
-        asked.before,
-        asked.force == Some(true),
-        asked.stay == Some(true),
-    )
-    .await?;
-    if asked.skip_undo_point == Some(true) {
-        dry_run.cautions.push(NO_UNDO_POINTS.into());
-    }
-    if dry_run.mode == Mode::Unplanned {
-        let deadline = Instant::now() + ENGINE_TIMEOUT;
-        let found = engine_checks::of(&call, &dry_run.target_cluster, deadline).await;
-        dry_run.cautions.extend(found.cautions);
-    }
-    Ok(dry_run)
-}
-
-pub async fn without_engines(
-    call: &Call,
-    mode: Mode,
-    target: Option<&str>,
-    before: Option<Time>,
-    force: bool,
-    stay: bool,
-) -> Result<DryRun> {
-    let plan: RecoveryPlan = call.get().await?;
-    let (hub, now) = (&call.hub().client, call.console.clock.now());
-    let time = before.as_ref().map(|time| time.0);
-    let found = decide(hub, |facts| {
-        preview(&plan, mode, target, time, force, facts, now)
-    })
-    .await;
-    let mut found = found.map_err(|why| ApiError::invalid(why + "."))?;
-    if let Some(failback) = found.failback.as_ref().filter(|_| !stay) {
-        found.cautions.push(failback.sentence());
-    }
-    let mut dry_run = DryRun::of(&plan, found);
-    if let Some(snapshot) = snapshot_if_ready(call).await {
-        for risk in &mut dry_run.data_at_risk {
-            answers::data_at_risk(&snapshot.board, &plan, &risk.step, &mut risk.message);
-        }
-        for check in &mut dry_run.checks {
-            answers::cause(&snapshot.board, &plan, &check.step, &mut check.message);
-        }
-    }
-    let run = NewRun {
-        mode,
-        target_cluster: dry_run.target_cluster.clone(),
-        plan_generation: dry_run.plan_generation,
-        before,
-        skip_undo_point: None,
-        stay: Some(stay),
-        force: Some(force),
-        reason: None,
+    let (known, id) = Known::about::<RecoveryPlan>(&call).await?;
+    let new = NewRun {
+        to: asked.target_cluster,
+        before: asked.before.map(|time| time.0),
+        force: asked.force == Some(true),
+        stay: asked.stay == Some(true),
+        skip_undo_point: asked.skip_undo_point == Some(true),
+        ..NewRun::new(&id, asked.mode)
     };
-    if let Err(refusal) = run.check(call).await {
-        dry_run.blockers.push(sentence(&refusal.message));
-    }
-    Ok(dry_run)
+    let proposer = known.proposer(&call);
+    let (preview, proposal) = proposer.decide(|cx| run::preview(cx, &new)).await;
+    let plan = proposer
+        .objects
+        .find::<RecoveryPlan>(&call.namespace(), call.name("name"));
+    let Some((preview, plan)) = preview.zip(plan) else {
+        let why = proposal.blockers.into_iter().next();
+        let (message, field) = why.map(|why| (why.message, why.field)).unwrap_or_default();
+        return Err(ApiError {
+            field,
+            ..ApiError::invalid(message)
+        });
+    };
+    Ok(DryRun::new(plan, preview, &proposal))
 }
 
 impl DryRun {
-    fn of(plan: &RecoveryPlan, preview: Preview) -> Self {
+    fn new(plan: &RecoveryPlan, preview: Preview, proposal: &Proposal) -> Self {
+        let failback = Vec::from_iter(preview.failback.iter().map(|back| back.sentence()));
         let mut checks = preview.checks;
         checks.retain(|check| check.result != CheckResult::Passed);
         checks.sort_by_key(|check| check.result);
@@ -166,43 +118,17 @@ impl DryRun {
             mode: preview.mode,
             target_cluster: preview.target_cluster,
             plan_generation: plan.metadata.generation.unwrap_or_default(),
-            blockers: preview.blockers,
-            cautions: [preview.cautions, preview.deadlines].concat(),
-            destructive: matches!(preview.mode, Mode::Unplanned | Mode::Restore)
-                || preview.force
-                || checks.iter().any(|check| check.name == RESYNC),
+            blockers: proposal
+                .blockers
+                .iter()
+                .map(|blocker| sentence(&blocker.message))
+                .collect(),
+            cautions: [preview.cautions, failback, preview.deadlines].concat(),
+            destructive: proposal.destructive,
             steps: preview.steps.iter().map(RunStep::of).collect(),
             checks,
             data_at_risk: at_risk.collect(),
             prediction: preview.prediction,
-        }
-    }
-}
-
-/// The dry run in the shape of the engines' plans. Its cautions are the checks that do not pass.
-impl From<DryRun> for Plan {
-    fn from(dry_run: DryRun) -> Self {
-        let step = |step: &RunStep| match step.depends_on.is_empty() {
-            true => step.name.clone(),
-            false => format!("{}, after {}", step.name, step.depends_on.join(", ")),
-        };
-        let checks = dry_run.checks.iter();
-        let risks = dry_run.data_at_risk.iter();
-        Self {
-            blockers: dry_run.blockers,
-            cautions: checks
-                .map(|c| format!("{}: {}", c.step, c.message))
-                .collect(),
-            downtime: Some(match dry_run.prediction.rto_seconds {
-                Some(seconds) => format!("About {seconds} s. {}", dry_run.prediction.message),
-                None => dry_run.prediction.message,
-            }),
-            data_at_risk: risks
-                .map(|r| format!("{}: {}", r.step, r.message))
-                .collect(),
-            destructive: dry_run.destructive,
-            steps: dry_run.steps.iter().map(step).collect(),
-            ..Self::default()
         }
     }
 }

@@ -9,7 +9,9 @@ use farshore_common::{Seen, conditions, meta, words};
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_site_recovery_api::conditions::{failover, group, resource, test};
-use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverState, plan};
+use farshore_site_recovery_api::failover_request::{
+    FailoverRequestSpec, FailoverRequestStatus, FailoverState, FailoverType, plan,
+};
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use farshore_site_recovery_api::replication_group_status::RpoStatus;
@@ -266,14 +268,14 @@ fn dry_run(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Finding {
 }
 
 fn spec(scope: &Scope, at: &ObjectRef) -> Value {
-    let mut spec = json!({
-        "protectionGroupRef": { "name": at.name }, "targetCluster": scope.target.name,
-        "failoverType": if scope.mode == Mode::Unplanned { "unplanned" } else { "planned" },
-    });
-    if scope.force {
-        spec["force"] = true.into();
-    }
-    spec
+    let type_ = match scope.mode {
+        Mode::Unplanned => FailoverType::Unplanned,
+        _ => FailoverType::Planned,
+    };
+    json!(FailoverRequestSpec {
+        force: scope.force,
+        ..FailoverRequestSpec::new(&at.name, &scope.target.name, type_)
+    })
 }
 
 pub(super) fn data_at_risk(scope: &Scope, at: &ObjectRef) -> Option<DataLoss> {

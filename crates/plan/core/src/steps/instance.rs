@@ -12,7 +12,8 @@ use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_testudo_api::drill::DrillState;
 use farshore_testudo_api::instance::{self, FsmState};
 use farshore_testudo_api::operation::{
-    self, DisasterOperationStatus, OperationState, OperationType, StepName, StepState,
+    self, DisasterOperationSpec, DisasterOperationStatus, OperationState, OperationType, StepName,
+    StepState,
 };
 use farshore_testudo_api::points;
 use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation};
@@ -219,10 +220,10 @@ fn with_timeout(cx: &Context, mut spec: Value) -> Value {
     spec
 }
 
-fn spec(cx: &Context, at: &ObjectRef, operation: &str) -> Value {
+fn spec(cx: &Context, at: &ObjectRef, operation: OperationType) -> Value {
     with_timeout(
         cx,
-        json!({ "instanceName": at.name, "operationType": operation }),
+        DisasterOperationSpec::on_instance(&at.name, operation).smallest(),
     )
 }
 
@@ -282,7 +283,7 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
             }
             return Ok(cx.manifest(&key, task, spec));
         }
-        let mut spec = spec(cx, at, "failover");
+        let mut spec = spec(cx, at, OperationType::Failover);
         if task.action != Action::Stop {
             spec["force"] = true.into();
         }
@@ -429,7 +430,7 @@ fn reprotect(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         if task.action == Action::Reprotect {
             left_nothing_behind(cx, at, &instance)?;
         }
-        Ok(cx.manifest(&key, task, spec(cx, at, "reprotect")))
+        Ok(cx.manifest(&key, task, spec(cx, at, OperationType::Reprotect)))
     })?;
     outcome(&key, &operation)
 }

@@ -1,10 +1,10 @@
 //! Where the plan operator proposes a command to find something out, a dry run has the answer, from the board.
 
+use crate::board::rows::{Exposure, Subject};
+use crate::board::{Board, Health, plans};
 use farshore_common::problem::split_command;
 use farshore_common::words;
 use farshore_plan_api::RecoveryPlan;
-use farshore_workloads::board::rows::{Exposure, Subject};
-use farshore_workloads::board::{Board, Health, plans};
 
 /// The group of VMs that a step fails over. The messages of the other engines have their answers.
 fn group<'a>(board: &'a Board, plan: &RecoveryPlan, step: &str) -> Option<&'a Subject> {
@@ -14,7 +14,7 @@ fn group<'a>(board: &'a Board, plan: &RecoveryPlan, step: &str) -> Option<&'a Su
 }
 
 /// Replaces a message about a step's data at risk. The board also knows of a lost site before the group's status does.
-pub fn data_at_risk(board: &Board, plan: &RecoveryPlan, step: &str, message: &mut String) {
+pub(super) fn data_at_risk(board: &Board, plan: &RecoveryPlan, step: &str, message: &mut String) {
     let Some(group) = group(board, plan, step) else {
         return;
     };
@@ -35,7 +35,7 @@ pub fn data_at_risk(board: &Board, plan: &RecoveryPlan, step: &str, message: &mu
 }
 
 /// Adds what is wrong with a step's group to a check that refers to a command for that.
-pub fn cause(board: &Board, plan: &RecoveryPlan, step: &str, message: &mut String) {
+pub(super) fn cause(board: &Board, plan: &RecoveryPlan, step: &str, message: &mut String) {
     let ((fact, Some(command)), Some(group)) = (split_command(message), group(board, plan, step))
     else {
         return;

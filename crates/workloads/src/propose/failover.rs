@@ -1,0 +1,301 @@
+//! The failover of a workload or a plan. A workload that a recovery plan covers fails over by that plan, because the plan's
+//! order, approvals and DNS names are part of its recovery.
+
+use std::cmp::Reverse;
+
+use farshore_common::words;
+use farshore_plan_api::RecoveryPlan;
+use farshore_plan_api::plan::Mode;
+use farshore_plan_core::graph::is_in;
+use farshore_testudo_api::operation::OperationType;
+
+use super::run::{self, NewRun};
+pub use super::workload::Failover;
+use super::workload::instance::{self, Operate};
+use super::workload::{self, family, kind_of};
+use super::{Blocker, BlockerKind, Context, Proposal};
+use crate::board::kind::Kind;
+use crate::board::objects::id_of;
+use crate::board::plans::covered;
+use crate::board::rows::Engine;
+
+/// The plan that replaces the failover of a workload.
+#[derive(Clone, Debug, PartialEq)]
+pub struct CoveringPlan {
+    /// The same failover, of the plan.
+    pub failover: Failover,
+    /// Whether it also fails over workloads that were not asked for. A tool then sends it only after its user has seen that.
+    pub moves_more: bool,
+}
+
+pub(super) fn mode(asked: &Failover) -> Mode {
+    if asked.unplanned {
+        Mode::Unplanned
+    } else if asked.failback {
+        Mode::Failback
+    } else {
+        Mode::Planned
+    }
+}
+
+/// None if the workload fails over by itself. Some VMs of a group always do, and so does all while the plan operator is down.
+pub fn covering_plan(cx: &Context, asked: &Failover) -> Option<CoveringPlan> {
+    if asked.ignore_plans
+        || !asked.vms.is_empty()
+        || cx.board.operator_down(Engine::Plans, "").is_some()
+    {
+        return None;
+    }
+    let (own, target) = (family(cx, &asked.id), workload::target(cx, asked).ok()?);
+    let leaves = |id: &String| {
+        cx.subject(id)
+            .is_some_and(|row| row.active_cluster.as_ref() != Some(&target))
+    };
+    let mut found = Vec::new();
+    for plan in cx.objects.all::<RecoveryPlan>() {
+        let is_home = plan.spec.primary.name == target;
+        let failover = Failover {
+            id: id_of(plan),
+            to: Some(target.clone()),
+            failback: is_home && !asked.unplanned,
+            ..asked.clone()
+        };
+        let mut leaving = covered(cx.objects, plan, mode(&failover));
+        leaving.retain(leaves);
+        let has_all = own.iter().all(|id| leaving.contains(id) || !leaves(id));
+        if (is_home || plan.spec.recovery.name == target) && has_all && own.iter().any(leaves) {
+            let moves_more = leaving.iter().any(|id| !own.contains(id));
+            found.push((
+                leaving.len(),
+                CoveringPlan {
+                    failover,
+                    moves_more,
+                },
+            ));
+        }
+    }
+    // As after the loss of a site, the plan that covers the most comes first.
+    found.sort_by_key(|(count, plan)| (Reverse(*count), plan.failover.id.clone()));
+    found.into_iter().next().map(|(_, plan)| plan)
+}
+
+pub(super) fn propose(cx: &Context, asked: &Failover) -> Proposal {
+    if kind_of(&asked.id) == Some(Kind::RecoveryPlan) {
+        return of_plan(cx, asked);
+    }
+    let Some(plan) = covering_plan(cx, asked) else {
+        let mut proposal = alone(cx, asked);
+        if asked.unplanned && !proposal.writes.is_empty() {
+            proposal
+                .warnings
+                .push(split_brain_warning(cx, std::slice::from_ref(asked)));
+        }
+        return proposal;
+    };
+    let mut proposal = instead_of_workloads(cx, &plan.failover);
+    let (name, plan) = (cx.reference(&asked.id), cx.reference(&plan.failover.id));
+    proposal.steps.insert(
+        0,
+        format!("{name} is in {plan}, so it fails over by that plan."),
+    );
+    proposal
+}
+
+fn of_plan(cx: &Context, asked: &Failover) -> Proposal {
+    let row = cx.board.plans.iter().find(|row| row.id == asked.id);
+    let mut to = asked.to.clone();
+    if to.is_none() && !asked.failback {
+        to = row.and_then(|row| row.target_cluster.clone());
+    }
+    let new = NewRun {
+        to,
+        force: asked.force,
+        reason: asked.reason.clone(),
+        generation: asked.plan_generation,
+        skip_preview: asked.skip_preview,
+        ..NewRun::new(&asked.id, mode(asked))
+    };
+    let mut proposal = run::propose(cx, &new);
+    if asked.queue || asked.timeout_seconds.is_some() {
+        let warning = "Queueing and the timeout do not apply to a plan's workloads.";
+        proposal.warnings.push(warning.into());
+    }
+    if let Some(blocker) = lost_source(cx, asked, new.to.as_deref()) {
+        proposal.blockers.insert(0, blocker);
+    }
+    proposal
+}
+
+/// The run of a plan that the user has not named. If that is refused, the workloads can still fail over.
+pub(super) fn instead_of_workloads(cx: &Context, asked: &Failover) -> Proposal {
+    let mut proposal = of_plan(cx, asked);
+    if let Some(first) = proposal.blockers.first() {
+        let without = Blocker::new(first.kind, "You can fail over without the plan.");
+        proposal.blockers.push(without.at("ignorePlans"));
+    }
+    proposal
+}
+
+/// By its own engine.
+pub(super) fn alone(cx: &Context, asked: &Failover) -> Proposal {
+    let target = match workload::target(cx, asked) {
+        Ok(target) => target,
+        Err(blocker) => {
+            let title = format!("Fail over {}", cx.reference(&asked.id));
+            return Proposal::new(&asked.id, title).blocked(blocker);
+        }
+    };
+    if let Some(blocker) = lost_source(cx, asked, Some(&target)) {
+        return needs_unplanned(cx, asked, &target, blocker);
+    }
+    let mut proposal = workload::propose(cx, asked, &target);
+    if !asked.skip_preview {
+        check_admission(cx, &mut proposal);
+    } else if !proposal.writes.is_empty() {
+        proposal.overrule_forecasts();
+    }
+    if !proposal.writes.is_empty() {
+        proposal
+            .warnings
+            .extend(bypassed_plans(cx, &family(cx, &asked.id), mode(asked)));
+    }
+    proposal
+}
+
+pub(super) fn operate(cx: &Context, asked: &Operate) -> Proposal {
+    let mut proposal = instance::operate(cx, asked);
+    if proposal.writes.is_empty() {
+        return proposal;
+    }
+    let failover = Failover {
+        id: asked.id.clone(),
+        unplanned: asked.force,
+        ..Failover::default()
+    };
+    if asked.what == OperationType::Failover
+        && let Ok(target) = workload::target(cx, &failover)
+        && let Some(blocker) = lost_source(cx, &failover, Some(&target))
+    {
+        return needs_unplanned(cx, &failover, &target, blocker);
+    }
+    check_admission(cx, &mut proposal);
+    if matches!(asked.what, OperationType::Failover | OperationType::Undo) {
+        proposal
+            .warnings
+            .extend(bypassed_plans(cx, &family(cx, &asked.id), mode(&failover)));
+    }
+    proposal
+}
+
+/// Finds a missing permission. The sender tries the other members of a global group before it patches the first.
+fn check_admission(cx: &Context, proposal: &mut Proposal) {
+    // A group's proposal has made its dry run.
+    if kind_of(&proposal.subject) != Some(Kind::ProtectionGroup)
+        && let Some(write) = proposal.writes.first()
+        && let Err(refusal) = cx.answers.dry_run(write)
+        && refusal.kind != BlockerKind::Unavailable
+    {
+        proposal.blockers.push(refusal);
+    }
+}
+
+/// Refuses a planned failover from a lost site. The engines notice a loss at different times, so the report of any counts.
+fn lost_source(cx: &Context, asked: &Failover, target: Option<&str>) -> Option<Blocker> {
+    if asked.unplanned || asked.skip_preview {
+        return None;
+    }
+    let own = family(cx, &asked.id);
+    let outage = cx.board.outages.iter().find(|outage| {
+        let mut recoveries = outage.recoveries.iter();
+        Some(outage.id.as_str()) != target
+            && recoveries.any(|recovery| {
+                recovery.id == asked.id || own.iter().any(|id| recovery.workloads.contains(id))
+            })
+    })?;
+    let why = format!(
+        "Cluster {} is unreachable. If it is lost, the operation must be unplanned (forced).",
+        outage.id
+    );
+    let unplanned = Failover {
+        unplanned: true,
+        ..asked.clone()
+    };
+    Some(Blocker::conflict(why).then(unplanned.action()))
+}
+
+/// What the planned failover would not lose is of no use to know, so this has the loss of the unplanned one.
+fn needs_unplanned(cx: &Context, asked: &Failover, target: &str, blocker: Blocker) -> Proposal {
+    let unplanned = Failover {
+        unplanned: true,
+        force: false,
+        ..asked.clone()
+    };
+    let found = workload::propose(cx, &unplanned, target);
+    Proposal {
+        data_at_risk: found.data_at_risk,
+        workloads: found.workloads,
+        destructive: true,
+        ..Proposal::new(&asked.id, found.title).blocked(blocker)
+    }
+}
+
+/// The warning of unplanned failovers.
+pub(super) fn split_brain_warning(cx: &Context, all: &[Failover]) -> String {
+    let mut sources = Vec::new();
+    for asked in all {
+        let target = workload::target(cx, asked).ok();
+        for row in family(cx, &asked.id).iter().filter_map(|id| cx.subject(id)) {
+            // What returns to the cluster where it last ran leaves the other one.
+            let clusters = [&row.active_cluster, &row.standby_cluster];
+            sources.extend(
+                clusters
+                    .into_iter()
+                    .flatten()
+                    .find(|name| Some(*name) != target.as_ref()),
+            );
+        }
+    }
+    sources.sort();
+    sources.dedup();
+    let sources = words::list(&sources);
+    format!(
+        "If {sources} is only disconnected, the workloads keep running there, and both sites write. Make sure that it is down."
+    )
+}
+
+/// A warning for each plan that covers some of these workloads, with what is skipped without it.
+pub fn bypassed_plans(cx: &Context, ids: &[String], mode: Mode) -> Vec<String> {
+    let verb = if mode == Mode::Restore {
+        "restores"
+    } else {
+        "fails over"
+    };
+    let mut warnings = Vec::new();
+    for plan in cx.objects.all::<RecoveryPlan>() {
+        let mut own = covered(cx.objects, plan, mode);
+        own.retain(|id| ids.contains(id));
+        if own.is_empty() {
+            continue;
+        }
+        let (names, name) = (
+            words::list_by(&own, |id| cx.reference(id)),
+            cx.reference(&id_of(plan)),
+        );
+        let mut warning =
+            format!("This {verb} {names} without the order, approvals and Jobs of {name}.");
+        let steps = plan.spec.steps.iter().filter(|step| is_in(step, mode));
+        let dns = Vec::from_iter(
+            steps
+                .filter_map(|step| step.dns.as_ref())
+                .map(|dns| &dns.name),
+        );
+        if !dns.is_empty() {
+            warning += &format!(
+                " Its DNS step is skipped, so {} keeps pointing at the old site until you run the plan.",
+                words::list(&dns)
+            );
+        }
+        warnings.push(warning);
+    }
+    warnings
+}
