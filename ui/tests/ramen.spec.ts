@@ -87,7 +87,7 @@ test("a relocation whose target dies is called off", async ({ page }) => {
   await lab.run(
     `for app in app-1 app-2; do kubectl -n $app-ns patch drpc $app --type merge -p '{"spec":{"action":"Relocate","preferredCluster":"west"}}'; done`,
   );
-  await page.getByRole("button", { name: "Fail back: app-1" }).click();
+  await page.getByRole("button", { name: "Fail over: app-1" }).click();
   await expect(row(page, "workloads", "where it was last placed")).toHaveCount(2);
   await confirm(page, "Fail over", "global-replication-group-01");
   await expect(row(page, "applications", "Failed over")).toHaveCount(2);

@@ -102,7 +102,7 @@ test("when the new primary dies as well, the way back is offered and not a repro
   await logIn(page, lab, token);
   await lab.fault("west up");
   await lab.fault("east down");
-  await page.getByRole("button", { name: "Undo the failover: shop" }).click();
-  await expect(page.getByLabel("Force")).toBeChecked();
-  await expect(page.getByRole("dialog")).toContainText("All writes on east since the failover are lost");
+  await page.getByRole("button", { name: "Force a failover: shop" }).click();
+  await expect(page.getByRole("dialog")).toContainText("Run a forced undo");
+  await expect(notice(page, "Data at risk")).toContainText("All writes on east since then are missing");
 });

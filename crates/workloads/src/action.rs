@@ -1,5 +1,7 @@
 //! The next action, as data. The CLIs spell it as a command, and the console shows it as a button.
 
+use farshore_testudo_api::operation::OperationType;
+
 use crate::response_types;
 
 response_types! {
@@ -42,6 +44,10 @@ response_types! {
         Failback { id: String },
         /// Make the former primary of an instance or a group its standby.
         Reprotect { id: String },
+        /// Undo, cancel, reset, pause, resume or sync an instance.
+        Operate { id: String, operation: OperationType, force: bool },
+        /// Choose the side whose data a group or a VM in split brain keeps.
+        Resolve { id: String },
         /// Roll back a running failover, or end a run.
         Abort { id: String },
         /// Approve the step of a run that waits.

@@ -3,7 +3,6 @@
 import { useBoard, useOffers } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
 import { pointParams } from "../api/points";
-import type { Permission } from "../api/session";
 import { LinkButton } from "../parts/LinkButton";
 import { nameOf, pageOf, pageOfOperation } from "../subjects";
 import { few } from "../units";
@@ -62,11 +61,7 @@ export function ActionButton({ offer, about, isSmall, isPrimary }: Props) {
     "aria-label": name && `${label}: ${name}`,
     children: label,
   } as const;
-  return right && namespace ? (
-    <Opener {...button} needs={[right as Permission, namespace]} />
-  ) : (
-    <DialogButton {...button} />
-  );
+  return right && namespace ? <Opener {...button} needs={[right, namespace]} /> : <DialogButton {...button} />;
 }
 
 const remedy = (action: Action) => <ActionButton isSmall offer={{ label: LABELS[action.verb] ?? "Open", action }} />;
@@ -105,9 +100,9 @@ function pageFor(action: Action) {
 
 /** The restore that replaces a failover whose replica is unusable. */
 function Restore({ action }: { action: Extract<Action, { verb: "restore" }> }) {
-  const { id, point, unplanned, force, vms } = action;
+  const { id, point, unplanned, force, skipUndoPoint, vms } = action;
   const params = pointParams(id);
-  const body = { point, unplanned, force, vms, skipUndoPoint: false, stay: false, copy: null, createOnly: false };
+  const body = { point, unplanned, force, vms, skipUndoPoint, stay: false, copy: null, createOnly: false };
   return (
     <PlanDialog
       title={`Restore ${nameOf(id)} to ${point}`}

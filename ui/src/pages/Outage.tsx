@@ -108,7 +108,7 @@ export function OutagePage() {
           <Subjects of="workloads that are left" perPage={10} rows={left} />
         </Section>
       )}
-      {way && <Return site={way} />}
+      <p className="subtle">When {cluster} is back, this page and the overview list the steps to return to it.</p>
     </Screen>
   );
 }

@@ -66,11 +66,9 @@ export function Overview() {
   };
   return (
     <Screen title="Overview">
-      {board.returns
-        .filter((site) => site.reachable)
-        .map((site) => (
-          <Return key={site.id} site={site} />
-        ))}
+      {board.returns.map((site) => (
+        <Return key={site.id} site={site} />
+      ))}
       {all.length + board.pairs.length > 0 && (
         <div className="section">
           <fieldset className="tiles" aria-label="Show only">

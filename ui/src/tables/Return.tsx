@@ -10,7 +10,7 @@ import { Named } from "./Subjects";
 
 export function Return({ site }: { site: Schema["Return"] }) {
   return (
-    <Section title={site.reachable ? `Cluster ${site.id} is back` : `When cluster ${site.id} is back`}>
+    <Section title={`Cluster ${site.id} is back`}>
       <Listing
         of={`steps to return to ${site.id}`}
         perPage={5}

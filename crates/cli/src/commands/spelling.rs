@@ -18,7 +18,10 @@ pub fn words(action: &Action, reference: &dyn Fn(&str) -> String) -> String {
         Action::Show { id } => format!("status {}", reference(id)),
         Action::History { id: None } => "events".into(),
         Action::History { id: Some(id) } => format!("events {}", reference(id)),
-        Action::Explain { id } => format!("explain {}", reference(id)),
+        // No verb resolves a split brain or sends Testudo's other operations, so those begin with the diagnosis.
+        Action::Explain { id } | Action::Resolve { id } | Action::Operate { id, .. } => {
+            format!("explain {}", reference(id))
+        }
         Action::Follow { id } => format!("wait {}", reference(id)),
         Action::FollowFailover { id } => format!("wait {} --for completed", reference(id)),
         Action::Check { id } => format!("check --workload {}", reference(id)),

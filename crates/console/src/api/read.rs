@@ -22,6 +22,8 @@ use farshore_workloads::board::rows::{
     Application, Component, Event, Gap, GapCause, GlobalGroup, Group, Instance, Pair, Subject, Vm,
     Zone,
 };
+use farshore_workloads::offers::Offers;
+use farshore_workloads::response_types;
 
 /// The query parameters of a list of operations.
 pub const FILTERS: [(&str, [&str; 2]); 2] = [
@@ -29,8 +31,23 @@ pub const FILTERS: [(&str, [&str; 2]); 2] = [
     ("type", ["failover", "test"]),
 ];
 
-pub async fn board(call: Call) -> Result<Board> {
-    Ok(call.snapshot().await?.board.clone())
+response_types! {
+    /// Everything that one user can see, and the actions that its rows offer. Each row has an `id`.
+    #[schemars(rename = "Board")]
+    pub struct BoardWithOffers {
+        #[serde(flatten)]
+        board: Board,
+        #[serde(flatten)]
+        offers: Offers,
+    }
+}
+
+pub async fn board(call: Call) -> Result<BoardWithOffers> {
+    let snapshot = call.snapshot().await?;
+    Ok(BoardWithOffers {
+        board: snapshot.board.clone(),
+        offers: snapshot.offers.clone(),
+    })
 }
 
 pub async fn stream(call: Call) -> Result<Response> {

@@ -24,6 +24,7 @@ use crate::error::{ApiError, Result};
 use crate::hub::Hub;
 use farshore_workloads::board::rows::Engine;
 use farshore_workloads::board::{self, Board, HubObjects};
+use farshore_workloads::offers::Offers;
 
 /// Interval of the check whether the hub is reachable, still accepts the token, and which engines it has.
 const HEARTBEAT: Duration = Duration::from_secs(4);
@@ -37,6 +38,7 @@ const LIMIT: (usize, usize) = (12, 64);
 /// A board, with its rows as they are sent.
 pub struct Snapshot {
     pub board: Board,
+    pub offers: Offers,
     /// What the board was made of.
     pub objects: HubObjects,
     rows: Rows,
@@ -193,7 +195,8 @@ async fn publish(
             () = sleep_until(earliest), if changed && watch_set.is_loaded() => {
                 let (begun, objects) = (Instant::now(), watch_set.objects(clock.now()));
                 let board = Board::of(&objects, clock.now());
-                boards.send_replace(Some(Arc::new(Snapshot { rows: Rows::of(&board), objects, board })));
+                let offers = Offers::new(&objects, &board);
+                boards.send_replace(Some(Arc::new(Snapshot { rows: Rows::of(&board, &offers), objects, board, offers })));
                 (changed, earliest) = (false, Instant::now() + DEBOUNCE.max(begun.elapsed() * 4));
             }
             changes = watch_set.listen() => changed |= changes,

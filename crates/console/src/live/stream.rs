@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use super::{Snapshot, View};
 use crate::login::Caller;
 use farshore_workloads::board::Board;
+use farshore_workloads::offers::Offers;
 
 /// A quiet stream says this often that it is there: for proxies, and for the page to notice a dead connection.
 const ALIVE: Duration = Duration::from_secs(15);
@@ -27,9 +28,10 @@ const ALIVE: Duration = Duration::from_secs(15);
 pub struct Rows(BTreeMap<String, BTreeMap<String, String>>);
 
 impl Rows {
-    pub fn of(board: &Board) -> Self {
-        let collections: BTreeMap<String, Vec<Value>> =
-            serde_json::from_value(json!(board)).unwrap_or_default();
+    pub fn of(board: &Board, offers: &Offers) -> Self {
+        let collections = [json!(board), json!(offers)].into_iter().flat_map(|part| {
+            serde_json::from_value::<BTreeMap<String, Vec<Value>>>(part).unwrap_or_default()
+        });
         let by_id = |rows: Vec<Value>| {
             rows.iter()
                 .map(|row| (text(&row["id"]).to_owned(), row.to_string()))
@@ -37,7 +39,6 @@ impl Rows {
         };
         Self(
             collections
-                .into_iter()
                 .map(|(name, rows)| (name, by_id(rows)))
                 .collect(),
         )

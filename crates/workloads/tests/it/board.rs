@@ -20,7 +20,7 @@ pub fn condition(type_: &str, status: &str) -> Value {
 
 const THEN: &str = "2026-01-01T00:00:00Z";
 
-fn add<K: DeserializeOwned + Send + Sync + 'static>(
+pub fn add<K: DeserializeOwned + Send + Sync + 'static>(
     objects: &mut HubObjects,
     path: &str,
     spec: Value,
@@ -34,12 +34,12 @@ fn add<K: DeserializeOwned + Send + Sync + 'static>(
     ));
 }
 
-fn board(objects: &HubObjects) -> Board {
+pub fn board(objects: &HubObjects) -> Board {
     Board::of(objects, "2026-01-01T00:10:00Z".parse().unwrap())
 }
 
 /// A group of one VM that is well, but for what `change` does to the statuses.
-fn zone(change: impl Fn(&mut Value)) -> HubObjects {
+pub fn zone(change: impl Fn(&mut Value)) -> HubObjects {
     let probe = |name: &str| json!({"name": name, "reachable": true, "leaseHeld": true, "nodesReady": 2, "nodesTotal": 2, "lastProbeTime": THEN});
     let mut of = json!({
         "zone": {"phase": "Ready", "clusters": [probe("east"), probe("west")], "conditions": [condition("Ready", "True")]},

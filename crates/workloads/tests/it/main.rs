@@ -7,6 +7,7 @@ mod board;
 mod cases;
 mod dependents;
 mod fleet;
+mod offers;
 mod points;
 mod report;
 mod test_failover;
