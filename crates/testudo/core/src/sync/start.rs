@@ -250,10 +250,14 @@ impl<'a> Pass<'a> {
             unmet(why)
         };
         if !inventory.lost_namespaces.is_empty() {
-            return lost(&format!(
-                "namespace {}",
-                words::list(&inventory.lost_namespaces)
-            ));
+            let missing = format!("namespace {}", words::list(&inventory.lost_namespaces));
+            if self.observed.sync.status.last_success.is_none() {
+                return unmet(format!(
+                    "Cluster {} has no {missing}, and no sync has succeeded yet. Create it, or recreate the instance with the right name.",
+                    run.source_cluster
+                ));
+            }
+            return lost(&missing);
         }
         let status = &self.observed.sync.status;
         let had_data = status.torn.is_some() || !status.volumes.is_empty();
