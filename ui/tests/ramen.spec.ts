@@ -44,7 +44,9 @@ test("the page says who waits for whom, and asks the rest of the group", async (
   await page.getByRole("button", { name: "Request Failover to west for all" }).click();
   await expect(row(page, "workloads", "Promote its volumes on west")).toHaveCount(2);
   await look(page, "ramen-plan");
-  await confirm(page, "Fail over", "global-replication-group-01");
+  await confirm(page, "Fail over", "app-1");
+  await expect(state(page)).toHaveText("Failed over");
+  await go(page, "Groups and applications");
   await expect(row(page, "applications", "Failed over")).toHaveCount(2);
   expect(await placed()).toBe("west west");
   await lab.fault("east up");
@@ -57,6 +59,7 @@ test("the group is relocated back in three clicks, with a report", async ({ page
   await page.getByRole("button", { name: "Relocate: app-2" }).click();
   await expect(page.getByRole("dialog")).toContainText("the last writes are sent");
   await confirm(page, "Relocate");
+  await go(page, "Groups and applications");
   const first = row(page, "applications", "app-1").filter({ has: page.getByRole("link", { name: "app-1" }) });
   await first.getByRole("link", { name: "Relocate to east" }).click();
   await expect(state(page)).toHaveText("Relocated");
@@ -89,7 +92,9 @@ test("a relocation whose target dies is called off", async ({ page }) => {
   );
   await page.getByRole("button", { name: "Fail over: app-1" }).click();
   await expect(row(page, "workloads", "where it was last placed")).toHaveCount(2);
-  await confirm(page, "Fail over", "global-replication-group-01");
+  await confirm(page, "Fail over", "app-1");
+  await expect(state(page)).toHaveText("Failed over");
+  await go(page, "Groups and applications");
   await expect(row(page, "applications", "Failed over")).toHaveCount(2);
   expect(await placed()).toBe("east east");
 });

@@ -17,7 +17,6 @@ type Offer = Schema["Offer"];
 
 /** For the action of a blocker, which has no label of its own. */
 const LABELS: Partial<Record<Action["verb"], string>> = {
-  failover: "Preview the failover that helps",
   failback: "Fail back",
   reprotect: "Reprotect",
   restore: "Restore",
@@ -64,7 +63,12 @@ export function ActionButton({ offer, about, isSmall, isPrimary }: Props) {
   return right && namespace ? <Opener {...button} needs={[right, namespace]} /> : <DialogButton {...button} />;
 }
 
-const remedy = (action: Action) => <ActionButton isSmall offer={{ label: LABELS[action.verb] ?? "Open", action }} />;
+function remedy(action: Action) {
+  let label = LABELS[action.verb] ?? "Open";
+  if (action.verb === "failover")
+    label = action.force ? "Force a failover" : action.unplanned ? "Make it unplanned" : "Fail over";
+  return <ActionButton isSmall offer={{ label, action }} />;
+}
 
 /** Null for an action that is done on a page. */
 function useDialog({ action, label }: Props["offer"]) {

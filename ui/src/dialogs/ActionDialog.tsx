@@ -83,16 +83,20 @@ export function ActionDialog({ action: offered, label, remedy }: Props) {
             label="Without the plan"
             help="Skips the plan's other workloads, its order, approvals, Jobs and DNS steps."
             value={ignorePlans}
-            onChange={setIgnorePlans}
+            onChange={(ignore) => {
+              // The plan and the workload have different options, and a hidden one must not be sent.
+              setIgnorePlans(ignore);
+              setQueue(false);
+              setLossless(true);
+            }}
           />
         </Alert>
       )}
       {has("unplanned") && (
         <Choice
           label="Failover type"
-          name="unplanned"
           value={"unplanned" in action && action.unplanned ? "unplanned" : "planned"}
-          onChange={(type) => setEdits({ ...edits, unplanned: type === "unplanned" })}
+          onChange={(type) => setEdits({ unplanned: type === "unplanned", force: false })}
           options={{
             planned: ["Planned", "Needs both sites, and stops the workload first."],
             unplanned: ["Unplanned", "Does not wait for the source. If that is only disconnected, both sites write."],
@@ -120,7 +124,6 @@ export function ActionDialog({ action: offered, label, remedy }: Props) {
           {has("force") && (
             <Tick
               label="Force"
-              name="force"
               help={forceLack || "Override the safety checks. The preview shows what that risks."}
               isDisabled={!!forceLack && !("force" in action && action.force)}
               value={"force" in action && action.force}

@@ -1,7 +1,7 @@
 import { useBoard } from "../api/board";
 import type { Schema } from "../api/client";
+import { Offers } from "../dialogs/ActionButton";
 import { Opener } from "../dialogs/Dialog";
-import { FailoverButton } from "../dialogs/FailoverButton";
 import { GroupEditor } from "../dialogs/GroupEditor";
 import { DeleteGroup } from "../dialogs/Removal";
 import { StartButton } from "../dialogs/SplitBrain";
@@ -50,7 +50,7 @@ export function GroupPage() {
   const actions = (
     <>
       <StartButton group={group} />
-      <FailoverButton subject={group} />
+      <Offers of={group} />
       <TestButton subject={group} />
       <Opener needs={["group", group.namespace]} dialog={<GroupEditor zone={group.zone} group={group} />}>
         Edit

@@ -1,11 +1,8 @@
 import { useBoard } from "../api/board";
 import type { Schema } from "../api/client";
-import { Opener } from "../dialogs/Dialog";
-import { FailoverButton } from "../dialogs/FailoverButton";
-import { firstOperation, InstanceOperation, VERBS } from "../dialogs/InstanceOperation";
+import { Offers } from "../dialogs/ActionButton";
 import { ProtectNamespacesButton } from "../dialogs/ProtectNamespaces";
 import { TestButton } from "../dialogs/TestButton";
-import { isSourceLost, ofInstanceOperation } from "../obstacles";
 import { LastTest } from "../parts/LastTest";
 import { RpoChart } from "../parts/RpoChart";
 import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
@@ -62,25 +59,12 @@ export function Testudo() {
 }
 
 export function InstancePage() {
-  const board = useBoard();
-  const instance = useNamed(board.instances);
+  const instance = useNamed(useBoard().instances);
   if (!instance) return <Missing what="instance" />;
-  const first = firstOperation(instance, isSourceLost(board, instance));
-  const others = instance.operations.filter((type) => VERBS[type] && type !== first);
   const actions = (
     <>
-      <FailoverButton subject={instance} />
+      <Offers of={instance} />
       <TestButton subject={instance} />
-      {others.map((type) => (
-        <Opener
-          key={type}
-          needs={["operate", instance.namespace]}
-          unavailable={ofInstanceOperation(board, instance, type)}
-          dialog={<InstanceOperation instance={instance} type={type} />}
-        >
-          {VERBS[type]}
-        </Opener>
-      ))}
     </>
   );
   return (

@@ -1,9 +1,9 @@
 import { useBoard } from "../api/board";
 import type { Schema } from "../api/client";
+import { Offers } from "../dialogs/ActionButton";
 import { Opener } from "../dialogs/Dialog";
 import { ProtectButton } from "../dialogs/ProtectWizard";
 import { Unprotect } from "../dialogs/Removal";
-import { ResolveButton } from "../dialogs/SplitBrain";
 import { Disks, Synced } from "../parts/Disks";
 import { byId, Listing } from "../parts/Listing";
 import { Missing, Screen, Section, useNamed } from "../parts/Screen";
@@ -49,7 +49,7 @@ export function VmPage() {
       about={`ProtectionRequest ${vm.name} in ${vm.namespace}`}
       actions={
         <>
-          {vm.splitBrain && <ResolveButton subject={vm} />}
+          <Offers of={vm} />
           <Opener needs={["protect", vm.namespace]} dialog={<Unprotect vm={vm} />}>
             Stop protecting
           </Opener>
