@@ -1,6 +1,6 @@
 //! Exit codes, and errors that carry one.
 
-use farshore_workloads::propose::BlockerKind;
+use farshore_workloads::propose::{Blocker, BlockerKind};
 
 /// The exit codes of failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,9 +48,11 @@ impl Exit {
     }
 }
 
-impl From<BlockerKind> for Exit {
-    fn from(kind: BlockerKind) -> Self {
-        match kind {
+impl From<&Blocker> for Exit {
+    fn from(blocker: &Blocker) -> Self {
+        match blocker.kind {
+            // The hub is reachable, but an operator has sent no preview.
+            BlockerKind::Unavailable if blocker.field.is_some() => Self::Error,
             BlockerKind::Invalid => Self::Usage,
             BlockerKind::NotFound => Self::Error,
             BlockerKind::Unavailable => Self::Unreachable,

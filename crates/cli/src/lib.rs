@@ -12,7 +12,6 @@ mod lookup;
 mod os;
 mod output;
 pub mod pgctl;
-pub mod plan;
 #[cfg(test)]
 mod reference_tests;
 mod resources;

@@ -149,6 +149,11 @@ pub struct Confirmation {
 }
 
 impl Confirmation {
+    /// Whether `--yes` was given, so that nobody has to read the preview.
+    pub fn is_given(self) -> bool {
+        self.yes
+    }
+
     /// As [`Self::ask`], for a command that scripts run without `--yes`.
     pub fn ask_on_terminal(self, question: &str) -> anyhow::Result<()> {
         match std::io::stdin().is_terminal()

@@ -12,14 +12,17 @@ use farshore_site_recovery_core::protection::policy;
 use farshore_site_recovery_core::protection::replace_node::{MOVING_NODE, requested};
 use farshore_site_recovery_core::protection::settled::drain::is_standby_drained;
 use farshore_workloads::board::is_in;
+use farshore_workloads::board::objects::id_of;
+use farshore_workloads::propose::Proposal;
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::failover::StartOptions;
+use super::failover::{self, StartOptions};
 use super::node_move::{Replica, node_of};
 use super::options::WaitOptions;
+use super::proposals::{self, Reading};
 use super::session::{Session, title};
-use super::{failover_status, protect};
+use super::{failover_status, protect, spelling};
 use crate::cluster::name;
 use crate::exit::Exit;
 use crate::lookup::Lookup;
@@ -86,7 +89,7 @@ impl Evacuate {
             ));
         }
         let (mut failovers, mut moved) = (Vec::new(), Vec::new());
-        let history: Vec<FailoverRequest> = failover_status::history(session, None).await?;
+        let reading = Reading::new(session, &session.namespace).await?;
         for group in &groups {
             let here = primary().filter(|r| is_in(group, r));
             let here: Vec<String> = here.map(|r| r.vm().to_string()).collect();
@@ -99,16 +102,10 @@ impl Evacuate {
                 "Group {name} ({members}) fails over to {to}, because of {} on {node}.",
                 words::list(&here)
             ));
-            // An earlier run of this command may have timed out.
-            let running = history.iter().find(|r| {
-                r.spec.protection_group_ref.name == name
-                    && r.spec.target_cluster == to
-                    && !failover_status::has_ended(*r)
-            });
-            failovers.push(match running {
-                Some(running) => running.clone(),
-                None => self.start.prepare(session, &name, to).await?,
-            });
+            // An earlier run of this command may have timed out. Its request is then joined.
+            let asked = self.start.asked(&id_of(group), Some(to))?;
+            let review = failover::prepare(session, reading.proposer(session), &asked).await?;
+            failovers.push(review.proposal);
             moved.push(name);
         }
         let failovers = match self.dry_run {
@@ -237,21 +234,19 @@ impl Evacuate {
     async fn fail_over(
         &self,
         session: &Session,
-        all: Vec<FailoverRequest>,
+        all: Vec<Proposal>,
         groups: &[String],
         to: &str,
     ) -> anyhow::Result<Vec<String>> {
         if !groups.is_empty() {
-            let is_forced = all.iter().any(|r| r.spec.force);
+            let is_forced = self.start.options.force;
             self.start.confirm(&groups.join(", "), to, is_forced)?;
         }
         let waiting = WaitOptions::at_most(self.start.waiting.timeout);
         let mut names = Vec::new();
-        for mut request in all {
-            if request.metadata.uid.is_none() {
-                request = session.submit(&request).await?;
-                output::note(&format!("{} created", title(&request)));
-            }
+        for proposal in all {
+            let (request, effect) = proposals::send::<FailoverRequest>(session, &proposal).await?;
+            output::note(&format!("{} {}", title(&request), spelling::effect(effect)));
             names.push(request.name_any());
             let ended = failover_status::follow(session, request, waiting).await?;
             failover_status::outcome(session, &ended)?;

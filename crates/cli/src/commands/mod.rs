@@ -11,6 +11,7 @@ pub(crate) mod object;
 pub(crate) mod options;
 pub(crate) mod plans;
 pub(crate) mod plugin;
+pub(crate) mod proposals;
 pub(crate) mod protect;
 pub(crate) mod protect_plan;
 pub(crate) mod readiness;

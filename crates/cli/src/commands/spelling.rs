@@ -94,12 +94,21 @@ pub fn pgctl_words(action: &Action) -> Option<String> {
     })
 }
 
-/// A blocker's message, and the command that helps.
+/// A blocker's message, and the command or the flag that helps.
 pub fn blocker(blocker: &Blocker, command: &dyn Fn(&Action) -> String) -> String {
-    match &blocker.action {
-        Some(action) => format!("{} Run: {}", blocker.message, command(action)),
-        None => blocker.message.clone(),
-    }
+    let message = &blocker.message;
+    let advice = match (&blocker.action, blocker.field.as_deref()) {
+        (Some(action), _) => return format!("{message} Run: {}", command(action)),
+        (None, Some("skipPreview")) => "To request it anyway, add --skip-preview.",
+        (None, Some("ignorePlans")) => "To skip the plan, add --ignore-recovery-plans.",
+        (None, Some("targetCluster")) => "See --to.",
+        (None, Some("before")) => "See --before.",
+        (None, Some("skipUndoPoint")) => "See --skip-undo-point.",
+        (None, Some("stay")) => "See --stay.",
+        (None, Some("force")) => "See --force.",
+        (None, _) => return message.clone(),
+    };
+    format!("{message} {advice}")
 }
 
 /// What a write has done, after the name of its object.

@@ -18,7 +18,6 @@ mod inventory;
 mod name;
 mod object;
 mod overlap;
-mod plans;
 mod points;
 mod progress;
 mod proposal;

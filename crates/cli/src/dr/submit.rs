@@ -99,7 +99,7 @@ fn refused(inventory: &Inventory, proposals: &[Proposal], outcome: &str) -> anyh
         return Ok(());
     };
     let names = words::list_by(&blocked, |one| inventory.reference(&one.subject));
-    Err(Exit::from(first.blockers[0].kind).because(format!(
+    Err(Exit::from(&first.blockers[0]).because(format!(
         "refused for {names}; see the preview above. {outcome}"
     )))
 }

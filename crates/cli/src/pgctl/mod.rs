@@ -200,7 +200,7 @@ impl InZone {
             Self::Events(events) => events.run(session).await,
             Self::Preview(it) => it.run(session).await,
             Self::Failover(failover) => failover.run(session).await,
-            Self::Failback(it) => it.start.fail_back(session, &it.group, it.dry_run).await,
+            Self::Failback(it) => it.run(session).await,
             Self::Abort(abort) => abort.run(session).await,
             Self::Test(verb) => verb.run(session).await,
             Self::Protect(protect) => protect.run(session).await,

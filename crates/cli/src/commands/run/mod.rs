@@ -3,22 +3,22 @@
 pub mod report;
 
 use clap::{Subcommand, ValueEnum};
-use farshore_client::plans::check_admission;
+use farshore_client::operations::Proposer;
 use farshore_common::outcome::End;
 use farshore_common::{meta, text, words};
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::{Phase, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
-use farshore_plan_core::preview;
-use farshore_workloads::assess::restore::NO_UNDO_POINTS;
+use farshore_workloads::board::objects::id_of;
 use farshore_workloads::board::runs::waiting_steps;
+use farshore_workloads::propose::run::{self, NewRun};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::options::WaitOptions;
-use super::plans;
-use super::session::{Hub, age, draft};
-use crate::cluster::host;
+use super::proposals::{self, Reading};
+use super::session::{Hub, age};
+use super::{plans, spelling};
 use crate::exit::Exit;
 use crate::output::{self, Confirmation};
 use crate::table::cell;
@@ -165,6 +165,17 @@ impl Start {
         let known = Vec::from_iter(all.iter().map(|plan| meta::name(&plan.metadata).to_owned()));
         all.retain(|plan| meta::name(&plan.metadata) == self.plan);
         let plan = plans::only(all, &self.plan, &known, hub, "readiness")?;
+        let reading = Reading::new(hub, meta::namespace(&plan.metadata)).await?;
+        self.start(hub, reading.proposer(hub), &plan).await
+    }
+
+    /// For a caller that has read the hub.
+    pub async fn start(
+        self,
+        hub: &Hub,
+        proposer: Proposer<'_>,
+        plan: &RecoveryPlan,
+    ) -> anyhow::Result<()> {
         let mode = match self.mode {
             Kind::Planned => Mode::Planned,
             Kind::Unplanned => Mode::Unplanned,
@@ -172,51 +183,33 @@ impl Start {
             Kind::Test => Mode::Test,
             Kind::Restore => Mode::Restore,
         };
-        let before = self.before;
-        if mode != Mode::Test && before.is_some() != (mode == Mode::Restore) {
-            return Err(Exit::Usage
-                .because("a restore needs --before, and only a restore or a test takes it"));
+        let asked = NewRun {
+            to: self.to,
+            before: self.before,
+            force: self.force,
+            stay: self.stay,
+            skip_undo_point: self.skip_undo_point,
+            reason: self.reason,
+            ..NewRun::new(&id_of(plan), mode)
+        };
+        let (preview, proposal) = proposer.decide(|cx| run::preview(cx, &asked)).await;
+        let Some(preview) = preview else {
+            return Err(proposals::refusal(hub, &proposal.blockers));
+        };
+        let text = report::preview(plan, &preview, hub.is_brief() && !self.dry_run);
+        if self.dry_run {
+            hub.print(&preview, &text)?;
+        } else {
+            output::note(&hub.in_context(&text));
         }
-        if self.skip_undo_point && mode != Mode::Restore {
-            return Err(Exit::Usage.because("only a restore takes --skip-undo-point"));
-        }
-        if self.stay && mode != Mode::Restore {
-            return Err(Exit::Usage.because("only a restore takes --stay"));
-        }
-        if self.force && mode == Mode::Test {
-            return Err(Exit::Usage.because("a test takes no --force"));
-        }
-        let (to, now) = (self.to.as_deref(), host::clock().now());
-        let preview = plans::decide(hub, |facts| {
-            preview::preview(&plan, mode, to, before, self.force, facts, now)
-        })
-        .await;
-        let mut preview = preview.map_err(|why| Exit::Refused.because(why))?;
-        if self.skip_undo_point {
-            preview.cautions.push(NO_UNDO_POINTS.into());
-        }
-        if self.stay {
-            preview.failback = None;
-        }
-        let text = report::preview(&plan, &preview, hub.is_brief() && !self.dry_run);
-        match self.dry_run {
-            true => hub.print(&preview, &text)?,
-            false => output::note(&hub.in_context(&text)),
-        }
-        if !preview.blockers.is_empty() {
-            let why = preview.blockers.join(" ");
-            return Err(Exit::Refused.because(format!("the run would not start. {why}")));
+        let checks = Vec::from_iter(preview.checks.iter().map(run::check_line));
+        let mut warnings = proposal.warnings.clone();
+        warnings.retain(|warning| !checks.contains(warning) && !preview.cautions.contains(warning));
+        hub.warn(&warnings);
+        if let Err(error) = proposals::refuse(hub, &proposal.blockers) {
+            return Err(Exit::of(&error).because(format!("the run would not start. {error}")));
         }
         let target = &preview.target_cluster;
-        let run = admitted(
-            hub,
-            &plan,
-            &preview,
-            before,
-            self.skip_undo_point,
-            self.reason.as_deref(),
-        )
-        .await?;
         match mode {
             _ if self.dry_run => return Ok(()),
             Mode::Test => {}
@@ -230,34 +223,9 @@ impl Start {
                 .confirmation
                 .ask(&format!("Stop the workloads, and start them on {target}?"))?,
         }
-        changed(hub, hub.submit(&run).await?, self.waiting, "created").await
+        let (made, effect) = proposals::send(hub, &proposal).await?;
+        changed(hub, made, self.waiting, spelling::effect(effect)).await
     }
-}
-
-/// The run of a preview, if the hub would accept it.
-pub async fn admitted(
-    hub: &Hub,
-    plan: &RecoveryPlan,
-    preview: &preview::Preview,
-    before: Option<Timestamp>,
-    skip_undo_point: bool,
-    reason: Option<&str>,
-) -> kube::Result<RecoveryRun> {
-    let (namespace, name) = meta::namespace_and_name(&plan.metadata);
-    let prefix: String = name.chars().take(40).collect();
-    let prefix = format!(
-        "{}-{}-",
-        prefix.trim_end_matches(['-', '.']),
-        preview.mode.as_str().to_lowercase()
-    );
-    let spec = json!({
-        "planRef": { "name": name }, "planGeneration": plan.metadata.generation, "planUid": plan.metadata.uid,
-        "mode": preview.mode, "targetCluster": preview.target_cluster, "before": before, "reason": reason,
-        "skipUndoPoint": skip_undo_point, "force": preview.force, "failBack": preview.failback.is_some(),
-    });
-    let run = draft(namespace, json!({ "generateName": prefix }), spec)?;
-    check_admission(&hub.cluster.client, &json!(run)).await?;
-    Ok(run)
 }
 
 async fn list(hub: &Hub) -> anyhow::Result<()> {

@@ -9,8 +9,8 @@ use farshore_plan_api::run::{Action, Stage, State, StepPoint};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_plan_core::checks::needs_source;
 use farshore_plan_core::preview::Preview;
+use farshore_workloads::propose::run::check_line;
 
-use crate::commands::readiness;
 use crate::table::{cell, table};
 
 fn time(milliseconds: Option<i64>) -> String {
@@ -136,7 +136,7 @@ pub fn preview(plan: &RecoveryPlan, preview: &Preview, is_brief: bool) -> String
         }
         _ => lines.push(String::new()),
     }
-    lines.extend(open.into_iter().map(readiness::line));
+    lines.extend(open.into_iter().map(check_line));
     let cautions = preview.cautions.iter();
     lines.extend(cautions.map(|caution| format!("Warning: {}", line(caution))));
     lines.join("\n")

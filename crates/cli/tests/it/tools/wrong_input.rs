@@ -231,7 +231,7 @@ fn waits_that_end_badly(t: &Terminal) {
             2,
             "pgctl failover shop --to west --type unplanned --skip-preview",
         ),
-        &["pgctl abort shop-to-west-"],
+        &["abort -n dr-metro shop-to-west-"],
     );
     t.does("pgctl abort shop");
     let failed = t.exits(1, "pgctl failover status shop --wait -o json 2>/dev/null");

@@ -1,15 +1,23 @@
 //! What is broken is found from what suffers by it.
 
-use farshore_cli::{plan, zone_state};
+use farshore_cli::zone_state;
+use farshore_client::rest;
 use farshore_lab::fence::Fence;
 use farshore_lab::wait::eventually;
-use farshore_site_recovery_api::{FailoverRequest, ProtectionRequest};
+use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_core::explain::{Explanation, ObjectKind, explain};
 use farshore_site_recovery_lab::SiteRecoveryLab;
 use kube::Api;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{lab_with_group, pass, user};
+
+/// The manager's answer to the dry run of a FailoverRequest.
+async fn preview(lab: &SiteRecoveryLab, request: &Value) -> String {
+    let (hub, path) = (&lab.cluster("hub").admin, rest::collection_of(request));
+    let lines = rest::warnings(hub, &path, request).await;
+    lines.map_or_else(|error| error.to_string(), |lines| lines.join("\n"))
+}
 
 /// What `pgctl explain` would say.
 async fn told(lab: &SiteRecoveryLab, kind: ObjectKind, name: &str) -> anyhow::Result<Explanation> {
@@ -89,18 +97,14 @@ async fn the_way_out_of_a_lost_site_is_planned_in_time() {
     pass(10).await;
     let mut manifest = user(&lab).failover_manifest("out", "shop", "west");
     manifest["spec"]["failoverType"] = json!("unplanned");
-    let mut request: FailoverRequest = serde_json::from_value(manifest).unwrap();
-    request.metadata.namespace = Some(user(&lab).namespace());
-    let hub = &lab.cluster("hub").admin;
-    let told = plan::plan(hub, &request).await.unwrap().join("\n");
+    let told = preview(&lab, &manifest).await;
     assert!(
         told.contains("Start VMs shop/db01, shop/web01 on west"),
         "{told}"
     );
     // Nobody plans for a namespace that is no zone's, and the hub says yes all the same.
-    request.metadata.namespace = Some("default".into());
-    let said = plan::plan(hub, &request).await.unwrap_err().to_string();
-    assert!(said.contains("default is not a zone's namespace"), "{said}");
+    manifest["metadata"]["namespace"] = json!("default");
+    assert_eq!(preview(&lab, &manifest).await, "");
 }
 
 #[tokio::test(start_paused = true)]
@@ -108,15 +112,13 @@ async fn a_slow_site_is_not_planned_as_lost() {
     let (lab, _) = lab_with_group().await;
     user(&lab).group_ready("shop").await.unwrap();
     let manifest = user(&lab).failover_manifest("out", "shop", "west");
-    let request: FailoverRequest = serde_json::from_value(manifest).unwrap();
     for (fault, expected) in [
         ("slow east 3000", "Start VMs shop/db01, shop/web01"),
         ("slow east 60000", "failoverType unplanned"),
         ("slow west 4500", "too slow for a preview"),
     ] {
         lab.inject(&fault.parse().unwrap()).await.unwrap();
-        let plan = plan::plan(&lab.cluster("hub").admin, &request).await;
-        let told = plan.map_or_else(|error| error.to_string(), |lines| lines.join("\n"));
+        let told = preview(&lab, &manifest).await;
         assert!(told.contains(expected), "{fault}: {told}");
         let lost = fault == "slow east 60000";
         assert_eq!(told.contains("cluster east is unreachable"), lost, "{told}");
