@@ -6,12 +6,13 @@ use farshore_plan_api::plan::{RecoveryPlanSpec, condition};
 use farshore_workloads::board::plans::named;
 use farshore_workloads::board::rows::Engine;
 use farshore_workloads::new_plan::{Draft, NewPlan};
+use farshore_workloads::propose::request::manifest;
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::{Value, json};
 
 use super::context::Context;
 use super::inventory::Inventory;
-use super::proposal::{MANAGER, manifest};
+use super::submit::MANAGER;
 use crate::cluster::name;
 use crate::commands::options::WaitOptions;
 use crate::commands::session::{Hub, title, unmet};
