@@ -8,6 +8,7 @@ mod migrate;
 pub mod objects;
 mod owner;
 pub mod release;
+pub mod removal;
 pub mod rollout;
 pub mod schema;
 pub mod site;

@@ -16,13 +16,14 @@ use std::time::Duration;
 use farshore_site_recovery_api::zone_settings::gates::HUB_ON_SITE;
 use serde_json::{Value, json};
 
-use self::finding::{Outcome, Report};
+pub(crate) use self::before::{OCM, TLS};
+use self::finding::{Finding, Outcome, Report};
 use crate::cluster::{Access, Cluster, host};
 use crate::commands::plugin::commands_in;
 use crate::exit::Exit;
 use crate::install::component::Component;
 use crate::install::site::{self, Site, SiteFlag};
-use crate::output::{self, Format};
+use crate::output::Format;
 use crate::time;
 use crate::wait::{self, Progress, line};
 
@@ -165,25 +166,22 @@ fn verdict(report: &Report, fail_on_warning: bool) -> anyhow::Result<()> {
     }
 }
 
-/// Prints the warnings of `check --pre`, and fails with its problems. `zone` has the fields that the zone's spec will get.
+/// Returns the warnings of `check --pre`, or fails with its problems. `zone` has the fields that the zone's spec will get.
 pub(crate) async fn before_install(
     hub: &Site,
     sites: &[Site],
     components: &[Component],
     zone: &Value,
-) -> anyhow::Result<()> {
-    let report = Box::pin(before::report(hub, sites, components, zone)).await;
-    let mut problems = String::new();
-    for finding in &report.checks {
-        let line = format!("{}: {}", finding.cluster, finding.sentence());
-        if finding.is_problem() {
-            problems += &format!("\n  {line}");
-        } else if finding.result == Outcome::Warning {
-            output::note(&format!("warning: {line}"));
-        }
-    }
+) -> anyhow::Result<Vec<Finding>> {
+    let mut report = Box::pin(before::report(hub, sites, components, zone)).await;
+    let problems = report.problems();
+    let problems =
+        String::from_iter(problems.map(|it| format!("\n  {}: {}", it.cluster, it.sentence())));
     match report.exit() {
-        None => Ok(()),
+        None => {
+            report.checks.retain(|it| it.result == Outcome::Warning);
+            Ok(report.checks)
+        }
         Some(Exit::Unreachable) => Err(Exit::Unreachable.because(format!(
             "nothing was changed, because a cluster is unreachable:{problems}"
         ))),

@@ -194,6 +194,7 @@ enum Command {
     /// Check the installation, or workloads; with --pre, that the clusters are fit for an installation
     Check(check::Check),
     Install(crate::setup::Args),
+    Uninstall(crate::setup::uninstall::Args),
     Renew(crate::setup::renew::Args),
     Gather(crate::gather::Args),
     /// Show the checks of all plans and workloads, with the fix for each failure
@@ -348,6 +349,7 @@ async fn run(cli: Cli) -> anyhow::Result<()> {
         Command::Report(report) => report.run(&access).await,
         Command::Check(check) => check.run(&access).await,
         Command::Install(args) => crate::setup::run(args, &access).await,
+        Command::Uninstall(args) => return crate::setup::uninstall::run(args, &access).await,
         Command::Renew(args) => crate::setup::renew::run(args, &access).await,
         Command::Gather(args) => crate::gather::run(args, &access).await,
         Command::Version { output } => output::version(PROGRAM, output),

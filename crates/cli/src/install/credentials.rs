@@ -30,7 +30,8 @@ pub enum Source {
 }
 
 impl Source {
-    fn secret(namespace: &str, reference: &Value) -> Self {
+    /// The Secret that a reference with a `name`, and perhaps a `key`, leads to.
+    pub fn secret(namespace: &str, reference: &Value) -> Self {
         Self::Secret {
             namespace: namespace.into(),
             name: text(&reference["name"]).into(),
@@ -85,20 +86,25 @@ pub fn of_sites(object: &Value) -> Vec<(&str, Source)> {
 
 /// That of a Testudo Cluster. `home` is the operator's namespace.
 fn of_testudo(cluster: &Value, home: &str) -> Source {
+    let reference = &cluster["spec"]["kubeConfigSecretRef"];
+    if reference.is_object() {
+        Source::secret(home, reference)
+    } else {
+        Source::Inline(inline(cluster))
+    }
+}
+
+/// The kubeconfig in a Testudo Cluster's own spec.
+pub fn inline(cluster: &Value) -> Vec<u8> {
     let spec = &cluster["spec"];
     match text(&spec["kubeConfig"]).trim() {
-        _ if spec["kubeConfigSecretRef"].is_object() => {
-            Source::secret(home, &spec["kubeConfigSecretRef"])
-        }
-        "" => Source::Inline(kubeconfig(
+        "" => kubeconfig(
             &json!({ "server": spec["endpoint"] }),
             &json!({ "token": spec["token"] }),
-        )),
-        encoded => Source::Inline(
-            BASE64_STANDARD
-                .decode(encoded.replace('\n', ""))
-                .unwrap_or_default(),
         ),
+        encoded => BASE64_STANDARD
+            .decode(encoded.replace('\n', ""))
+            .unwrap_or_default(),
     }
 }
 

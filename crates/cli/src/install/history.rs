@@ -43,6 +43,11 @@ impl History {
         })
     }
 
+    /// The objects that hold the revisions, the first first.
+    pub fn stored(&self) -> Vec<serde_json::Value> {
+        self.0.iter().map(|it| it.stored_by(self.1)).collect()
+    }
+
     /// Where the next revision belongs.
     pub fn driver(&self) -> Driver {
         self.1

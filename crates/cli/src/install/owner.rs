@@ -33,11 +33,15 @@ pub struct Installed {
 impl Installed {
     pub async fn read(client: &Client, package: Package) -> kube::Result<Self> {
         let mut roles = Vec::new();
-        for plural in ["clusterroles", "clusterrolebindings"] {
-            let path = format!(
-                "/apis/rbac.authorization.k8s.io/v1/{plural}?labelSelector=app.kubernetes.io/managed-by%3DHelm"
-            );
-            roles.extend(rest::list(client, &path).await?);
+        for kind in ["ClusterRole", "ClusterRoleBinding"] {
+            const API: &str = "rbac.authorization.k8s.io/v1";
+            let plural = kind.to_lowercase() + "s";
+            let path =
+                format!("/apis/{API}/{plural}?labelSelector=app.kubernetes.io/managed-by%3DHelm");
+            for mut role in rest::list(client, &path).await? {
+                (role["apiVersion"], role["kind"]) = (API.into(), kind.into());
+                roles.push(role);
+            }
         }
         let deployments = format!("/apis/apps/v1/deployments?{}", package.query());
         Ok(Self {
@@ -86,6 +90,16 @@ impl Installed {
     pub fn is_taken(&self, release: &Release) -> bool {
         let mut others = self.roles.iter().filter(|it| !self.package.has(it));
         others.any(|it| of(it).as_ref() == Some(release))
+    }
+
+    /// The chart's cluster roles and bindings that belong to a release.
+    pub fn roles(&self) -> impl Iterator<Item = Value> {
+        let own = self.roles.iter().filter(|it| self.package.has(it));
+        own.filter(|it| of(it).is_some()).cloned()
+    }
+
+    pub fn deployments(&self) -> &[Value] {
+        &self.deployments
     }
 
     pub fn deployment(&self, release: &Release) -> Option<&Value> {

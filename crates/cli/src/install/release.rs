@@ -151,7 +151,7 @@ impl Target {
 }
 
 /// The HelmRelease that Flux has labelled an object with.
-fn helm_release(object: &Value) -> Option<String> {
+pub(super) fn helm_release(object: &Value) -> Option<String> {
     let name = label(object, "helm.toolkit.fluxcd.io/name");
     let namespace = label(object, "helm.toolkit.fluxcd.io/namespace");
     (!name.is_empty()).then(|| format!("{namespace}/{name}"))

@@ -14,6 +14,12 @@ pub struct SiteFlag {
     context: String,
 }
 
+impl SiteFlag {
+    pub fn context(&self) -> &str {
+        &self.context
+    }
+}
+
 /// As it is typed into a shell.
 impl std::fmt::Display for SiteFlag {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -8,15 +8,36 @@ use crate::install::component::Component;
 use crate::install::release::Change;
 use crate::install::rollout::condition;
 use crate::install::site::Site;
-use crate::tsrctl::account;
+use crate::tsrctl::account::{self, Account};
 use crate::{install, rest};
 
 /// Where the installation guide puts the plans and their Secrets.
 pub const PLANS_NAMESPACE: &str = "dr-plans";
 /// The ServiceAccount that Ramen's chart creates on a site for the hub.
 pub const RAMEN_ACCOUNT: &str = "ramen-hub-access";
+/// The ServiceAccount of `charts/testudo-access.yaml`.
+pub const TESTUDO_ACCOUNT: Account<'static> = Account {
+    namespace: "testudo-access",
+    name: "testudo",
+};
+/// The ServiceAccount of `charts/plan-access.yaml`.
+pub const PLANS_ACCOUNT: Account<'static> = Account {
+    namespace: farshore_plan_api::SITE_NAMESPACE,
+    name: "plans",
+};
+pub const TESTUDO_ACCESS: &str = include_str!("../../charts/testudo-access.yaml");
+pub const VELERO_INSTALLER: &str = include_str!("../../charts/testudo-velero-installer.yaml");
+pub const PLAN_ACCESS: &str = include_str!("../../charts/plan-access.yaml");
 /// Velero's namespace in the manifests.
 pub const VELERO_NAMESPACE: &str = "velero";
+
+/// The Secret on the hub in which `install` stores a component's credential for a site.
+pub fn secret_name(component: Component, site: &str) -> String {
+    match component {
+        Component::SiteRecovery | Component::Testudo => format!("{site}-kubeconfig"),
+        Component::Ramen | Component::Plans | Component::Console => site.into(),
+    }
+}
 
 /// One component's access to one site.
 pub struct Grant<'a> {
@@ -50,19 +71,12 @@ impl<'a> Grant<'a> {
             release.target.component,
             &site.place.name,
         );
-        let (manifests, home, secret) = match component {
-            Component::Testudo => (
-                include_str!("../../charts/testudo-access.yaml"),
-                release.release.namespace.as_str(),
-                format!("{own}-kubeconfig"),
-            ),
-            Component::Plans => (
-                include_str!("../../charts/plan-access.yaml"),
-                PLANS_NAMESPACE,
-                own.clone(),
-            ),
+        let (manifests, home) = match component {
+            Component::Testudo => (TESTUDO_ACCESS, release.release.namespace.as_str()),
+            Component::Plans => (PLAN_ACCESS, PLANS_NAMESPACE),
             _ => return Ok(None),
         };
+        let secret = secret_name(component, own);
         let secret = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "namespace": home, "name": secret } });
         let stored = rest::get_opt(&hub.cluster.client, &rest::path_of(&secret)).await?;
         let mut grant = Self {
@@ -107,8 +121,7 @@ impl<'a> Grant<'a> {
             condition(&it, "VeleroManaged")["reason"] != "InstalledByOthers"
                 && it["spec"]["veleroInstall"].is_object()
         });
-        let installer = include_str!("../../charts/testudo-velero-installer.yaml");
-        let installer: Vec<Value> = serde_saphyr::from_multiple(installer)?;
+        let installer: Vec<Value> = serde_saphyr::from_multiple(VELERO_INSTALLER)?;
         self.installs_velero = (found.is_empty() || is_managed)
             && (allow_install || is_bound(site, &installer).await?);
         if self.installs_velero {

@@ -7,6 +7,7 @@ pub mod renew;
 mod revocation;
 mod stand_in;
 mod testudo;
+pub mod uninstall;
 mod unreachable;
 mod values;
 mod zone;
@@ -209,8 +210,9 @@ impl Args {
         if sites.is_empty() {
             unreachable.refuse()?;
         }
+        let mut warnings = Vec::new();
         if !self.skip_checks {
-            check::before_install(hub, &sites, &self.components, &spec).await?;
+            warnings = check::before_install(hub, &sites, &self.components, &spec).await?;
         }
         let mut changes = Vec::<Change>::new();
         for target in self.targets(hub, &sites).await? {
@@ -235,6 +237,23 @@ impl Args {
         }
         Box::pin(notices::review(&changes)).await?;
         let zone = self.plan_zone(spec, &changes, hub, &sites).await?;
+        let is_direct = changes.iter().any(access::is_direct);
+        let allows_clear_text = match &zone {
+            Some(zone) => zone.allows_clear_text().await?,
+            None => false,
+        };
+        for warning in warnings {
+            // The checks come before the values are known, so they may advise what is done.
+            let is_done = (warning.check == check::OCM && is_direct)
+                || (warning.check == check::TLS && allows_clear_text);
+            if !is_done {
+                output::note(&format!(
+                    "warning: {}: {}",
+                    warning.cluster,
+                    warning.sentence()
+                ));
+            }
+        }
         if changes.iter().any(Change::is_new) || zone.as_ref().is_some_and(|it| !it.exists) {
             unreachable.refuse()?;
         }
@@ -255,10 +274,14 @@ impl Args {
             } else {
                 "Ready"
             };
-            output::note(&format!(
-                "{state}. Run: {}",
-                hub.place.command("check --wait")
-            ));
+            // Only the user's contexts reach Ramen's operators on the sites.
+            let sites = if self.has(Component::Ramen) && !self.site.is_empty() {
+                self.site_flags()
+            } else {
+                String::new()
+            };
+            let check = hub.place.command(&format!("check --wait{sites}"));
+            output::note(&format!("{state}. Run: {check}"));
         }
         let result = json!({
             "dryRun": self.dry_run,

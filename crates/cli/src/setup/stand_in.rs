@@ -8,13 +8,34 @@ use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 use crate::rest;
+use crate::tsrctl::Kubeconfig;
 use crate::tsrctl::account::{self, Account};
 
 const MANAGER: &str = "kubectl-dr";
+const SUFFIX: &str = "-renewal";
 
 /// The name of the stand-in for an account, or for one of its bindings.
 pub fn name_for(original: &str) -> String {
-    format!("{original}-renewal")
+    format!("{original}{SUFFIX}")
+}
+
+/// The account that one of this name stands in for, or else itself.
+pub fn original_of(name: &str) -> &str {
+    name.strip_suffix(SUFFIX).unwrap_or(name)
+}
+
+/// Whether a kubeconfig's token says that it is of this account, or of its stand-in.
+pub fn is_token_of(stored: &Kubeconfig, account: Account<'_>) -> bool {
+    stored
+        .user()
+        .is_some_and(|user| original_of(&user) == account.user())
+}
+
+/// Whether an account has a stand-in, as after an interrupted renewal.
+pub async fn exists(site: &Cluster, own: Account<'_>) -> kube::Result<bool> {
+    let name = name_for(own.name);
+    let found = rest::get_opt(&site.client, &path(Account { name: &name, ..own })).await?;
+    Ok(found.is_some())
 }
 
 fn path(account: Account<'_>) -> String {

@@ -11,8 +11,9 @@ use farshore_site_recovery_api::meta::{KUBECONFIG_KEY, WORKLOAD_NAMESPACE};
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionZone, names};
 use serde_json::{Value, json};
 
+use super::access::secret_name;
 use crate::exit::Exit;
-use crate::install::component::{AGENT, CHART, MANAGER, VERSION, VERSION_LABEL};
+use crate::install::component::{AGENT, CHART, Component, MANAGER, VERSION, VERSION_LABEL};
 use crate::install::rollout::condition;
 use crate::install::site::Site;
 use crate::tsrctl::{Credential, account, probe, store_credential};
@@ -20,10 +21,10 @@ use crate::wait::{self, Progress, line};
 use crate::{install, rest};
 
 /// A file of permissions in `charts/`, and its text.
-type File = (&'static str, &'static str);
+pub type File = (&'static str, &'static str);
 
-const POINTS: File = ("zone-points-access.yaml", ZONE_POINTS_ACCESS);
-const MONITORING: File = (
+pub const POINTS: File = ("zone-points-access.yaml", ZONE_POINTS_ACCESS);
+pub const MONITORING: File = (
     "zone-monitoring-access.yaml",
     include_str!("../../charts/zone-monitoring-access.yaml"),
 );
@@ -113,7 +114,7 @@ impl<'a> Zone<'a> {
             known.push(Member { site, uid, files });
         }
         let clusters = Vec::from_iter(sites.iter().map(|site| {
-            let secret = format!("{}-kubeconfig", site.place.name);
+            let secret = secret_name(Component::SiteRecovery, &site.place.name);
             json!({ "name": site.place.name, "kubeconfigSecretRef": { "name": secret } })
         }));
         let spec = merged(&json!({ "clusters": clusters }), &wanted.spec);
@@ -242,13 +243,24 @@ impl<'a> Zone<'a> {
         Ok(())
     }
 
+    /// Whether its policy allows clear text, or is going to.
+    pub async fn allows_clear_text(&self) -> kube::Result<bool> {
+        if self.wanted.clear_text {
+            return Ok(true);
+        }
+        let policy = rest::found(rest::get(&self.hub.cluster.client, &self.policy_path()).await)?;
+        Ok(policy.is_some_and(|it| it["spec"]["tls"] == false))
+    }
+
+    fn policy_path(&self) -> String {
+        let home = names::zone_namespace(self.name);
+        rest::path::<DRBDReplicationPolicy>(&home, &names::default_policy(self.name))
+    }
+
     /// Does nothing while the zone controller has yet to create the policy.
     pub async fn store_policy(&self) -> anyhow::Result<()> {
         if self.wanted.clear_text {
-            let home = names::zone_namespace(self.name);
-            let path =
-                rest::path::<DRBDReplicationPolicy>(&home, &names::default_policy(self.name));
-            let patch = json!({ "spec": { "tls": false } });
+            let (path, patch) = (self.policy_path(), json!({ "spec": { "tls": false } }));
             rest::found(rest::patch(&self.hub.cluster.client, &path, &patch).await)?;
         }
         Ok(())

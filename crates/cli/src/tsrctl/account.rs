@@ -22,6 +22,11 @@ use crate::{output, rest, time};
 
 /// Name of the ServiceAccount in `charts/zone-access.yaml`.
 pub const DEFAULT: &str = "site-recovery";
+/// That account, with its namespace.
+pub const ZONE_ACCOUNT: Account<'static> = Account {
+    namespace: NAMESPACE,
+    name: DEFAULT,
+};
 /// The default lifetime of a token, in seconds.
 pub const YEAR: u64 = 365 * 86_400;
 /// On a token's Secret: those of the tokens that it replaces, separated by commas.
@@ -170,8 +175,8 @@ async fn token(site: &Cluster, home: &str, account: &str, spec: Value) -> anyhow
     Ok(token.context("the cluster returned no token")?.into())
 }
 
-/// The ServiceAccount of another engine, or of plans.
-#[derive(Clone, Copy)]
+/// The ServiceAccount of an engine, or of plans.
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Account<'a> {
     pub namespace: &'a str,
     pub name: &'a str,
@@ -243,11 +248,7 @@ fn path(below: &str) -> String {
 
 /// Revokes the tokens that are bound to these Secrets.
 pub async fn revoke(cluster: &Cluster, bound_to: &[String]) -> anyhow::Result<()> {
-    let zone = Account {
-        namespace: NAMESPACE,
-        name: DEFAULT,
-    };
-    zone.revoke(cluster, bound_to).await
+    ZONE_ACCOUNT.revoke(cluster, bound_to).await
 }
 
 /// Revokes a token that was never stored, while another error is returned.

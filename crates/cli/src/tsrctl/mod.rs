@@ -17,6 +17,8 @@ use clap::{CommandFactory, Parser, Subcommand};
 
 pub(crate) use self::kubeconfig::{Kubeconfig, endpoint_of};
 pub(crate) use self::recovery::{Credential, store_credential, zone_credential};
+pub(crate) use self::rotate::Rotate;
+pub(crate) use self::store::CLUSTER;
 use crate::cluster::Access;
 use crate::output::{self, Format};
 use crate::{command_line, exit};
@@ -73,7 +75,7 @@ enum Verb {
     /// Create a ServiceAccount on a workload cluster, and store its kubeconfig on the hub
     Create(create::Create),
     /// Replace the token without interruption, and revoke the old one
-    Rotate(rotate::Rotate),
+    Rotate(Rotate),
     /// Show each credential's server, user, expiry, reachability and permissions, but not its token
     Inspect(inspect::Inspect),
     /// Delete a kubeconfig Secret that no zone uses

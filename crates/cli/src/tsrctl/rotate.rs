@@ -48,9 +48,33 @@ pub struct Rotate {
     /// How long to wait for the zone to accept the new token before the old one is restored
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = time::duration)]
     timeout: Duration,
+    /// The account of the new token, if a renewal chooses it. That then grants its permissions too.
+    #[arg(skip)]
+    account: Option<String>,
 }
 
 impl Rotate {
+    /// A rotation to a token of `account`, with an administrator's `context`.
+    pub fn for_renewal(
+        (namespace, zone): (&str, &str),
+        cluster: &str,
+        context: &str,
+        account: &str,
+        grace: Duration,
+    ) -> Self {
+        Self {
+            options: ZoneOptions::existing(namespace, zone),
+            cluster: cluster.into(),
+            source: Source::context(context),
+            token_ttl: None,
+            server: None,
+            proxy_url: None,
+            grace,
+            timeout: Duration::from_mins(2),
+            account: Some(account.into()),
+        }
+    }
+
     pub async fn run(self, hub: &Cluster, access: &Access, format: Format) -> anyhow::Result<()> {
         let cluster = &self.cluster;
         let store = self.options.open(hub).await?;
@@ -122,7 +146,9 @@ impl Rotate {
             .await?)
         };
         let after = finish.await.map_err(unfinished)?;
-        if old_works && old.bound_to().is_none() {
+        // A renewal revokes such a token with its account.
+        let is_left = self.account.is_none() || old.account().is_none();
+        if old_works && old.bound_to().is_none() && is_left {
             output::note(&format!("warning: {}", account::irrevocable(&old)));
         }
         format.print(
@@ -142,10 +168,11 @@ impl Rotate {
         old_works: bool,
     ) -> anyhow::Result<Kubeconfig> {
         let as_admin = self.source.is_named();
-        let account = old.account().or(as_admin.then(|| account::DEFAULT.into())).ok_or_else(|| {
+        let account = self.account.clone().or_else(|| old.account());
+        let account = account.or(as_admin.then(|| account::DEFAULT.into())).ok_or_else(|| {
             Exit::Refused.because(format!("the stored credential cannot renew itself, because tsrctl did not create it. {AS_ADMINISTRATOR}"))
         })?;
-        if as_admin {
+        if as_admin && self.account.is_none() {
             account::grant(issuer, &account).await?;
         }
         // Address and certificate of a credential that does not work may be what is wrong with it.

@@ -17,6 +17,14 @@ pub struct Source {
 }
 
 impl Source {
+    /// This context of the hub's kubeconfig.
+    pub fn context(name: &str) -> Self {
+        Self {
+            source_kubeconfig: None,
+            source_context: Some(name.into()),
+        }
+    }
+
     pub fn is_named(&self) -> bool {
         self.source_kubeconfig.is_some() || self.source_context.is_some()
     }

@@ -91,6 +91,15 @@ impl Slot {
 }
 
 impl ZoneOptions {
+    /// For a zone that exists.
+    pub fn existing(namespace: &str, zone: &str) -> Self {
+        Self {
+            zone: zone.into(),
+            namespace: Some(namespace.into()),
+            hub_on_site: false,
+        }
+    }
+
     pub async fn open(&self, hub: &Cluster) -> anyhow::Result<Store> {
         let namespace = self
             .namespace

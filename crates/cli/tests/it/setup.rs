@@ -9,6 +9,8 @@ use crate::terminal::{Running, Terminal, says};
 
 const REGISTRY: &str = "--registry registry.example/dr";
 const ZONE: &str = "--zone metro --site east --site west";
+/// The section that needs all engines.
+pub const RENEWAL: &str = "docs/operations/renew-a-credential.md#Renew all credentials of a site";
 
 /// The lab runs the console on this machine, so it gets a loopback port and the hub's address.
 pub const CONSOLE: &str = r#"
@@ -58,18 +60,63 @@ kubectl dr protect namespace/store --yes --wait --timeout 3m"#
     );
 }
 
-fn a_credential_is_renewed_only_from_its_own_cluster(terminal: &Terminal) {
+/// A plan in the namespace `team`, with a copy of the Secret `dr-plans/east`.
+const PLAN_OF_A_TEAM: &str = r#"kubectl create namespace team
+kubectl -n team create secret generic east --from-file=kubeconfig=old-dr-plans
+kubectl apply -f - <<EOF
+apiVersion: farshore.io/v1alpha1
+kind: RecoveryPlan
+metadata: {name: team, namespace: team}
+spec:
+  primary: {name: east, kubeconfigSecretRef: {name: east}}
+  recovery: {name: west}
+  steps: [{name: go, approval: {}}]
+EOF"#;
+
+fn one_command_renews_all_credentials_and_only_from_their_own_cluster(terminal: &Terminal) {
+    let secrets = [
+        ("dr-metro", "east-kubeconfig"),
+        ("disaster-system", "east-kubeconfig"),
+        ("ramen-system", "east"),
+        ("dr-plans", "east"),
+    ];
+    let save = |prefix: &str, (namespace, name): (&str, &str)| {
+        format!(
+            "kubectl -n {namespace} get secret {name} -o jsonpath='{{.data.kubeconfig}}' | base64 -d > {prefix}-{namespace}\n"
+        )
+    };
+    terminal.does(&(String::from_iter(secrets.map(|it| save("old", it))) + PLAN_OF_A_TEAM));
     let before = versions(terminal);
     terminal.exits(4, "kubectl dr renew testudo --site east=west");
-    terminal.exits(1, "kubectl dr renew plans --site east");
+    terminal.exits(4, "kubectl dr renew --site east=west");
+    terminal.exits(1, "kubectl dr renew plans --site east -n default");
+    let command = "kubectl dr renew --site east -n dr-plans -n team";
+    says(
+        &terminal.exits(4, "kubectl dr renew --site east"),
+        &[command],
+    );
     assert_eq!(versions(terminal), before);
-    let save =
-        "kubectl -n ramen-system get secret east -o jsonpath='{.data.kubeconfig}' | base64 -d";
-    terminal.does(&format!("{save} > installed"));
-    terminal.does("kubectl dr renew testudo --site east --grace 0 && kubectl dr renew ramen --site east --grace 0");
-    assert_ne!(versions(terminal), before);
-    terminal.exits(1, "kubectl --kubeconfig installed auth whoami");
-    terminal.does("kubectl dr check --wait");
+
+    let mut page = Reader::of(terminal, &[RENEWAL]);
+    let renew = page.take("dr renew");
+    let renewed = terminal.does(&format!("{} -n dr-plans -n team --grace 0", renew.trim()));
+    page.printed(&renew, &renewed);
+    page.finish();
+    for (namespace, _) in secrets {
+        terminal.exits(
+            1,
+            &format!("kubectl --kubeconfig old-{namespace} auth whoami"),
+        );
+    }
+    terminal.does(&format!(
+        "{}kubectl --kubeconfig new-team auth whoami
+        kubectl -n team delete recoveryplan team --timeout=2m",
+        save("new", ("team", "east"))
+    ));
+    says(
+        &terminal.does("kubectl dr check --wait --site east --site west"),
+        &[" 0 warnings"],
+    );
 }
 
 /// Its check and its installation are the commands of `quick_install`. Returns what they have printed.
@@ -256,7 +303,7 @@ fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds
     }
     page.finish();
 
-    a_credential_is_renewed_only_from_its_own_cluster(&terminal);
+    one_command_renews_all_credentials_and_only_from_their_own_cluster(&terminal);
     an_existing_zone_gets_recovery_points_only_on_request(&terminal);
 
     let before = versions(&terminal);
@@ -531,11 +578,12 @@ fn a_renewal_revokes_the_old_tokens_and_an_interrupted_one_leaves_a_valid_one() 
     let request =
         |file: &str| format!("kubectl --kubeconfig {file} -n velero get backups.velero.io");
     let renew = "kubectl dr renew testudo --site east";
-    for flags in ["--revoke-all", ""] {
+    // The first round has to recreate the account, and the second does not.
+    for revoked in ["all earlier tokens", "old token"] {
         save("first");
         // It is killed after it has stored the second token.
         terminal.does(&format!(
-            "mkfifo said; {renew} {flags} --grace 1h > said & read -r line < said; kill -9 $!; rm said"
+            "mkfifo said; {renew} --grace 1h > said & read -r line < said; kill -9 $!; rm said"
         ));
         save("second");
         terminal.does(&format!(
@@ -543,11 +591,11 @@ fn a_renewal_revokes_the_old_tokens_and_an_interrupted_one_leaves_a_valid_one() 
             request("first"),
             request("second")
         ));
-        terminal.does(&format!("{renew} {flags} --grace 0"));
+        says(&terminal.does(&format!("{renew} --grace 0")), &[revoked]);
         save("third");
         terminal.does(&request("third"));
-        for revoked in ["first", "second"] {
-            says(&terminal.exits(1, &request(revoked)), &["logged in"]);
+        for file in ["first", "second"] {
+            says(&terminal.exits(1, &request(file)), &["logged in"]);
         }
     }
     let left = terminal.does("kubectl --context east get serviceaccounts,rolebindings,clusterrolebindings,secrets -A -o name");

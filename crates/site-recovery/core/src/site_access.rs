@@ -13,8 +13,8 @@ use farshore_site_recovery_api::{DRBDReplicationPolicy, names};
 use serde_json::{Value, json};
 
 /// The names of the Roles and of their bindings. The inventory's table of kinds lists them as generated.
-const AGENT: &str = "site-recovery-agent";
-const WORKLOAD_MANAGER: &str = "site-recovery-workload-manager";
+pub const AGENT: &str = "site-recovery-agent";
+pub const WORKLOAD_MANAGER: &str = "site-recovery-workload-manager";
 
 /// What the processes of a site need in one namespace.
 pub struct Access<'a> {

@@ -12,6 +12,8 @@ use futures::future::join_all;
 use serde_json::Value;
 
 use self::observe::{Facts, Observed};
+pub use self::peers::OCM;
+pub use self::vm_nodes::TLS;
 use super::finding::{Finding, Place, Report};
 use super::{read, server};
 use crate::install::component::Component;

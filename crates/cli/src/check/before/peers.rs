@@ -12,13 +12,15 @@ use super::observe::Facts;
 use crate::install::component::Component;
 use crate::install::rollout::images;
 
+/// The check that Ramen's transport `direct` settles.
+pub const OCM: &str = "ocm";
 const OLDEST_VELERO: [u32; 3] = [1, 14, 0];
 
 pub fn of_hub(place: &Place, facts: &Facts, components: &[Component]) -> Vec<Finding> {
     if !components.contains(&Component::Ramen) {
         return Vec::new();
     }
-    let check = place.check("ocm");
+    let check = place.check(OCM);
     let ocm = check.of("the ManagedClusterViews", &facts.ocm, |views| match views {
         Some(_) => check.passed("Open Cluster Management serves ManagedClusterViews"),
         None => check.warning(

@@ -76,6 +76,9 @@ pub fn module(place: &Place, facts: &Facts) -> Option<Finding> {
     Some(place.check("drbd-module").warning(fact, fix).into_advice())
 }
 
+/// The check that a zone with clear text settles.
+pub const TLS: &str = "tls";
+
 /// Whether the nodes' DRBD can encrypt. The loader replaces no module that is loaded, so the agents' reports count despite it.
 pub fn tls(place: &Place, facts: &Facts, has_loader: bool) -> Option<Finding> {
     let reports = node_reports(facts);
@@ -91,7 +94,7 @@ pub fn tls(place: &Place, facts: &Facts, has_loader: bool) -> Option<Finding> {
         format!("{fact}. New VMs are protected on such a node only if clear text is allowed");
     let fix = "Load a current DRBD 9: docs/install/drbd-module.md. Or let anyone on the link read the disks: \
                add --clear-text to `kubectl dr install`, which sets `spec.tls: false` in the zone's policy";
-    Some(place.check("tls").warning(fact, fix).into_advice())
+    Some(place.check(TLS).warning(fact, fix).into_advice())
 }
 
 fn node_reports(facts: &Facts) -> Vec<NodeReport> {

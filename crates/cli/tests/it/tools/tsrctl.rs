@@ -77,7 +77,8 @@ fn a_credential_is_created_rotated_repaired_and_deleted_as_documented() {
             "docs/operations/zone-credentials.md",
             "docs/operations/renew-a-credential.md",
         ],
-    );
+    )
+    .without(&[crate::setup::RENEWAL]);
     // The lab has granted the rights already.
     t.does("kubectl --context east delete --ignore-not-found -f charts/zone-access.yaml");
     says(
