@@ -253,6 +253,10 @@ impl Judge<'_> {
         Some(match &object.last_test {
             None => check.warning("test: it was never tested", fix),
             Some(test) => match (age(&test.time), test.passed, &test.changes[..]) {
+                (age, ..) if test.point_only => check.warning(
+                    format!("test: only a recovery point was tested, {age} ago"),
+                    fix,
+                ),
                 (age, false, _) => check.failed(format!("test: it failed {age} ago"), fix),
                 (age, true, _) if test.volumes_only => {
                     check.warning(format!("test: it passed {age} ago, with volumes only"), fix)

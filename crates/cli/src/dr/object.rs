@@ -207,6 +207,7 @@ pub fn all(board: &Board, resources: &Resources) -> Vec<Object> {
                 passed: true,
                 volumes_only: false,
                 powered_on: false,
+                point_only: false,
                 changes: Vec::from_iter(
                     row.changes
                         .iter()

@@ -10,6 +10,7 @@ pub mod objects;
 pub mod operations;
 mod outage_progress;
 pub mod outages;
+mod plan_tests;
 pub mod plans;
 mod processes;
 pub mod ramen;

@@ -87,6 +87,9 @@ response_types! {
         /// Whether it powered VMs on and saw no sign of some guest. That verifies nothing, so `changes` is not empty.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub powered_on: bool,
+        /// Whether only a recovery point was ever tested. That verifies nothing, so `changes` is not empty.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub point_only: bool,
     }
 
     /// Both clusters wrote to a VM's disks while they were disconnected.

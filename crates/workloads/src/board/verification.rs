@@ -3,33 +3,31 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::{doubt, meta, words};
-use farshore_plan_api::plan::{Fingerprint, Mode};
-use farshore_plan_api::run::{Action, Phase, State};
-use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use farshore_plan_api::plan::Fingerprint;
 use farshore_plan_core::changes;
 use farshore_ramen_api::conditions::PEER_READY;
 use farshore_ramen_api::test::{TestPhase, TestStatus, reason};
 use farshore_ramen_api::{DRPlacementControl, DRTest};
 use farshore_site_recovery_api::conditions::test::{FAILED, INTERRUPTIONS};
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, TestFailover};
+use farshore_testudo_api::drill::reason::VALIDATION_FAILED;
 use farshore_testudo_api::{DisasterDrill, DisasterInstance};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use serde::Serialize;
 use serde_json::json;
 
-use super::objects::{id, id_of, namespace_of, path_in};
+use super::objects::{id_of, namespace_of};
 use super::operations::{Operation, Sort, TESTED_SPEC};
+use super::plan_tests::{self, POINT_ONLY, POWERED_ON, PlanTest, VOLUMES_ONLY};
 use super::rows::{Category, Engine, Exposure, LastTest, Subject};
-use super::{Board, Health, HubObjects, plans, unmet};
-
-const VOLUMES_ONLY: &str = "The test restored the volumes only, and started no workload.";
-const POWERED_ON: &str =
-    "The test powered the VMs on, and has no record of a readiness probe or guest agent for each.";
+use super::{Board, Health, HubObjects, unmet};
 
 /// The newest finished test of each workload, by the workload's id.
 struct Tests {
     own: BTreeMap<String, Operation>,
-    of_plans: BTreeMap<String, LastTest>,
+    of_plans: BTreeMap<String, PlanTest>,
+    /// The same for tests of recovery points, which count only for a workload that has no other.
+    of_points: BTreeMap<String, LastTest>,
     /// The VMs or namespaces that each test started, by the test's id.
     covered: BTreeMap<String, Vec<String>>,
     /// How the workload differs from the one that each test saw, by the test's id.
@@ -46,9 +44,16 @@ pub fn tested_spec(spec: &impl Serialize) -> String {
 }
 
 pub(super) fn show(objects: &HubObjects, board: &mut Board) {
+    let (of_points, own): (Vec<_>, Vec<_>) = own_tests(objects, &board.operations)
+        .into_iter()
+        .partition(|test| test.point.is_some());
+    let own = own.into_iter();
     let tests = Tests {
-        own: own_tests(objects, &board.operations),
-        of_plans: tests_of_plans(objects),
+        own: own
+            .map(|test| (test.subject.clone(), test.clone()))
+            .collect(),
+        of_plans: plan_tests::newest(objects),
+        of_points: tests_of_points(objects, &of_points),
         covered: covered(objects),
         edits: edits(objects),
         volumes_only: dr_tests(objects, |it| {
@@ -141,12 +146,21 @@ impl Tests {
                 changes,
                 volumes_only,
                 powered_on,
+                point_only: false,
             })
         });
-        let all = own
+        let of_plan = self.of_plans.get(&subject.id).map(|found| {
+            let mut test = found.test.clone();
+            let site = found.unchecked_site.as_ref();
+            test.changes
+                .extend(site.and_then(|site| moved(subject, site)));
+            test
+        });
+        let newest = own
             .into_iter()
-            .chain(self.of_plans.get(&subject.id).cloned());
-        subject.last_test = all.max_by_key(|test| test.time.0);
+            .chain(of_plan)
+            .max_by_key(|test| test.time.0);
+        subject.last_test = newest.or_else(|| self.of_points.get(&subject.id).cloned());
     }
 }
 
@@ -184,25 +198,45 @@ fn is_conclusive(status: &TestStatus) -> bool {
 }
 
 /// Ramen cannot test what the storage mirrors, so its last failover or relocation counts too, if that has recovered the
-/// application on the other cluster with all of its PVCs.
-fn own_tests(objects: &HubObjects, newest_first: &[Operation]) -> BTreeMap<String, Operation> {
+/// application on the other cluster with all of its PVCs. The oldest comes first.
+fn own_tests<'a>(objects: &HubObjects, newest_first: &'a [Operation]) -> Vec<&'a Operation> {
     let conclusive = dr_tests(objects, is_conclusive);
     let is_interrupted = |test: &&TestFailover| {
         let mut all = test.status.iter().flat_map(|it| &it.conditions);
         all.any(|it| it.type_ == FAILED && INTERRUPTIONS.contains(&it.reason.as_str()))
     };
     let interrupted = objects.all::<TestFailover>().filter(is_interrupted);
-    let interrupted = BTreeSet::from_iter(interrupted.map(id_of));
+    let was_refused = |drill: &&DisasterDrill| {
+        let mut status = drill.status.iter();
+        status.any(|status| status.reason.as_deref() == Some(VALIDATION_FAILED))
+    };
+    let refused = objects.all::<DisasterDrill>().filter(was_refused);
+    let inconclusive = BTreeSet::from_iter(interrupted.map(id_of).chain(refused.map(id_of)));
     let counts = |operation: &&Operation| match operation.engine {
         Engine::Ramen if operation.sort == Sort::Test => conclusive.contains(&operation.id),
         Engine::Ramen => operation.verdict.health == Health::Ok && !operation.is_noop,
-        _ if operation.from_point || interrupted.contains(&operation.id) => false,
+        _ if inconclusive.contains(&operation.id) => false,
         _ => operation.sort == Sort::Test && operation.verdict.health != Health::Busy,
     };
-    let oldest_first = newest_first.iter().rev().filter(counts);
-    oldest_first
-        .map(|operation| (operation.subject.clone(), operation.clone()))
-        .collect()
+    newest_first.iter().rev().filter(counts).collect()
+}
+
+fn tests_of_points(objects: &HubObjects, own: &[&Operation]) -> BTreeMap<String, LastTest> {
+    let own = own.iter().filter_map(|test| {
+        let last = LastTest {
+            id: test.id.clone(),
+            time: test.start_time.clone().or(test.creation_time.clone())?,
+            passed: test.verdict.health == Health::Ok,
+            changes: vec![POINT_ONLY.into()],
+            volumes_only: false,
+            powered_on: false,
+            point_only: true,
+        };
+        Some((test.subject.clone(), last))
+    });
+    let mut all = Vec::from_iter(own.chain(plan_tests::of_points(objects)));
+    all.sort_by_key(|(_, test)| test.time.0);
+    all.into_iter().collect()
 }
 
 fn covered(objects: &HubObjects) -> BTreeMap<String, Vec<String>> {
@@ -251,90 +285,4 @@ fn edited(test: &ObjectMeta, workload: &ObjectMeta, spec: &impl Serialize) -> Ve
     };
     let phrases = changes::between(&then, &changes::of_specs(&[json!(spec)]));
     phrases.into_iter().map(|phrase| phrase + ".").collect()
-}
-
-/// A plan deletes the TestFailovers, drills and DRTests of its tests, so only its own status and its runs record them.
-fn tests_of_plans(objects: &HubObjects) -> BTreeMap<String, LastTest> {
-    let passed = objects.all().flat_map(|plan| passed_in(objects, plan));
-    let failed = objects.all().flat_map(|run| failed_in(objects, run));
-    let mut all = Vec::from_iter(passed.chain(failed));
-    all.sort_by_key(|(_, test)| test.time.0);
-    all.into_iter().collect()
-}
-
-fn passed_in(objects: &HubObjects, plan: &RecoveryPlan) -> Vec<(String, LastTest)> {
-    let status = plan.status.as_ref();
-    let Some((status, last)) = status.and_then(|s| Some((s, s.last_verified.as_ref()?))) else {
-        return Vec::new();
-    };
-    let site = &last.target_cluster;
-    let moved = (status.target_cluster.as_ref() != Some(site))
-        .then(|| format!("It was tested on {site}, which is no longer the plan's target."));
-    let mut all = Vec::new();
-    for step in plans::steps_in(plan, Mode::Test) {
-        for workload in plans::workloads(objects, step) {
-            // Each member of a DisasterGroup is a step of the run.
-            let name = match (&step.disaster_group, workload.rsplit_once('/')) {
-                (Some(_), Some((_, member))) => format!("{}.{member}", step.name),
-                _ => step.name.clone(),
-            };
-            if !last.fingerprints.contains_key(&name) || last.not_tested.contains(&name) {
-                continue;
-            }
-            let changed = status.changed_since_verified.iter();
-            let changed = changed.filter(|change| change.step == name);
-            let changed = changed.map(|change| format!("Step {name}: {}", change.message));
-            let volumes_only = captures_nothing(objects, &workload);
-            let limit = volumes_only.then(|| VOLUMES_ONLY.to_owned());
-            let powered_on = last.is_only_powered_on(step);
-            let test = LastTest {
-                id: id::<RecoveryRun>(namespace_of(plan), &last.run),
-                time: last.time.clone(),
-                passed: true,
-                changes: limit
-                    .into_iter()
-                    .chain(powered_on.then(|| POWERED_ON.to_owned()))
-                    .chain(changed)
-                    .chain(moved.clone())
-                    .collect(),
-                volumes_only,
-                powered_on,
-            };
-            all.push((workload, test));
-        }
-    }
-    all
-}
-
-/// Whether a workload is a DRPC whose tests have no objects to start. A plan's status does not record that.
-fn captures_nothing(objects: &HubObjects, workload: &str) -> bool {
-    let (namespace, name) = path_in(workload).split_once('/').unwrap_or_default();
-    let drpc = objects.find::<DRPlacementControl>(namespace, name);
-    drpc.is_some_and(|it| id_of(it) == workload && it.spec.kube_object_protection.is_none())
-}
-
-/// A test that failed, by a probe too, counts against each workload that it has tried to start.
-fn failed_in(objects: &HubObjects, run: &RecoveryRun) -> Vec<(String, LastTest)> {
-    let has_failed = run.verifies_plan() && run.phase() == Some(Phase::Failed);
-    let status = run.status.as_ref().filter(|_| has_failed);
-    let Some((plan, end)) = status.and_then(|s| s.plan.as_ref().zip(s.completion_time.as_ref()))
-    else {
-        return Vec::new();
-    };
-    let tried = plan.steps.iter().filter(|step| {
-        run.tasks().iter().any(|task| {
-            (&task.step, task.action) == (&step.name, Action::Test)
-                && matches!(task.state, State::Completed | State::Failed)
-        })
-    });
-    let test = LastTest {
-        id: id_of(run),
-        time: Time(end.0),
-        passed: false,
-        changes: Vec::new(),
-        volumes_only: false,
-        powered_on: false,
-    };
-    let workloads = tried.flat_map(|step| plans::workloads(objects, step));
-    workloads.map(|id| (id, test.clone())).collect()
 }

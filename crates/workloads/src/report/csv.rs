@@ -34,7 +34,7 @@ columns! {
     rpo_target_seconds earlier_rpo_target_seconds sync_schedule
     data_at_risk rpo_seconds worst_rpo_seconds unknown_rpo_seconds violations violation_seconds longest_violation_seconds rto_seconds predicted_rto_seconds
     points oldest_point newest_point last_test last_test_time last_test_rto_seconds plans
-    action requested_by run approved_by aborted_by reason start end message
+    action requested_by run approved_by aborted_by reason start end message recovery_points vms
 }
 
 /// A quoted field that a spreadsheet shows as text.
@@ -192,6 +192,8 @@ fn operation(own: &ReportOperation) -> Row {
         rpo_seconds: given(own.rpo_seconds),
         rto_seconds: given(own.rto_seconds),
         action: own.title.clone(),
+        recovery_points: own.points.join(", "),
+        vms: own.vms.join(", "),
         requested_by: own
             .requested_by
             .as_deref()

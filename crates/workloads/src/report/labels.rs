@@ -48,6 +48,7 @@ pub(super) fn exposure(exposure: &Exposure) -> String {
 pub(super) fn test_result(test: Option<&ReportTest>) -> &'static str {
     match test {
         None => "None on record",
+        Some(test) if test.point_only => "Only a point was tested",
         Some(test) if !test.passed => "Failed",
         Some(test) if test.volumes_only => "Volumes only",
         Some(test) if test.powered_on => "Powered on",

@@ -22,6 +22,8 @@ response_types! {
         pub summary: ReportSummary,
         /// What could not be read, so that the lists and numbers may be incomplete. Empty if everything was read.
         pub unknown: Vec<String>,
+        /// The clusters whose unprotected VMs and namespaces are unknown, and so not counted.
+        pub unread_clusters: Vec<String>,
         /// The groups of VMs, the VMs in no group, the instances and the applications, worst first.
         pub workloads: Vec<ReportWorkload>,
         /// The VMs of Site Recovery.
@@ -126,6 +128,9 @@ response_types! {
         /// Whether it powered VMs on and saw no sign of some guest. That verifies nothing, so `changes` is not empty.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub powered_on: bool,
+        /// Whether only a recovery point was ever tested. That verifies nothing, so `changes` is not empty.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub point_only: bool,
         /// Seconds until everything in that test was running.
         pub rto_seconds: Option<i64>,
     }
@@ -204,6 +209,10 @@ response_types! {
         pub ended: bool,
         /// Whether it tests or restores a recovery point.
         pub from_point: bool,
+        /// The name of that point; for a run, those of its steps.
+        pub points: Vec<String>,
+        /// The VMs that it has restored or copied, as `namespace/name`.
+        pub vms: Vec<String>,
         pub creation_time: Option<Time>,
         pub start_time: Option<Time>,
         pub end_time: Option<Time>,

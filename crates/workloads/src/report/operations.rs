@@ -1,31 +1,25 @@
 //! Who has run what: the operations of all engines and the runs of plans, in one shape.
 
 use farshore_common::meta;
-use farshore_common::points::Point;
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::{ABORTED_BY, RUN, RecoveryRun};
 use farshore_ramen_api::{DRPlacementControl, DRTest};
-use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::{FailoverRequest, RestoreRequest, TestFailover};
 use farshore_testudo_api::{DisasterDrill, DisasterOperation};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use super::model::{ReportApproval, ReportOperation};
+use crate::board::HubObjects;
 use crate::board::objects::id_of;
-use crate::board::operations::{Details, OperationRecord, Sort, seconds};
+use crate::board::operations::{Details, OperationRecord, Sort};
 use crate::board::rows::Engine;
 use crate::board::runs::RunDetails;
-use crate::board::{Health, HubObjects};
 
-/// The names of two of an operation's facts.
+/// The name of one of an operation's facts.
 pub(super) const REASON: &str = "Reason";
-const POINT: &str = "Recovery point";
 
-/// All that the hub has, newest first. `points` gives those of a workload by its id.
-pub(super) fn all<'a>(
-    objects: &HubObjects,
-    points: impl Fn(&str) -> &'a [Point],
-) -> Vec<ReportOperation> {
+/// All that the hub has, newest first.
+pub(super) fn all(objects: &HubObjects) -> Vec<ReportOperation> {
     fn of<K: OperationRecord>(
         objects: &HubObjects,
     ) -> impl Iterator<Item = (Details, &ObjectMeta)> {
@@ -39,21 +33,17 @@ pub(super) fn all<'a>(
         .chain(of::<DisasterDrill>(objects))
         .chain(of::<DRPlacementControl>(objects))
         .chain(of::<DRTest>(objects));
-    let of_engines = of_engines.map(|(details, own)| {
-        let points = points(&details.operation.subject);
-        of_engine(&details, own, objects.all(), points)
-    });
+    let of_engines = of_engines.map(|(details, own)| of_engine(&details, own, objects.all()));
     let mut all = Vec::from_iter(of_engines.chain(objects.all().map(of_run)));
     all.sort_by(|a, b| (&b.creation_time, &a.id).cmp(&(&a.creation_time, &b.id)));
     all
 }
 
-/// `runs` may have the one that requested it, and `points` the one that it restored.
+/// `runs` may have the one that requested it.
 pub(super) fn of_engine<'a>(
     details: &Details,
     own: &ObjectMeta,
     runs: impl IntoIterator<Item = &'a RecoveryRun>,
-    points: &[Point],
 ) -> ReportOperation {
     let operation = &details.operation;
     let start = operation.start_time.as_ref();
@@ -75,18 +65,24 @@ pub(super) fn of_engine<'a>(
         reason: fact(details, REASON).map(String::from),
         verdict: operation.verdict.clone(),
         ended: operation.ended,
-        from_point: operation.from_point,
+        from_point: operation.point.is_some(),
+        points: Vec::from_iter(operation.point.clone()),
+        vms: operation.restored_vms.clone(),
         creation_time: operation.creation_time.clone(),
         start_time: operation.start_time.clone(),
         end_time: operation.end_time.clone(),
         rto_seconds: highest(workloads.clone().map(|it| it.rto_seconds)),
-        rpo_seconds: highest(workloads.map(|it| it.rpo_seconds))
-            .or_else(|| discarded_seconds(details, points)),
+        rpo_seconds: highest(workloads.map(|it| it.rpo_seconds)),
     }
 }
 
 pub(super) fn of_run(object: &RecoveryRun) -> ReportOperation {
-    let RunDetails { run, reason, .. } = RunDetails::of(object);
+    let RunDetails {
+        run,
+        reason,
+        points,
+        ..
+    } = RunDetails::of(object);
     let approvals = object.spec.approvals.iter().map(|it| ReportApproval {
         step: it.step.clone(),
         by: it.by.clone(),
@@ -110,6 +106,8 @@ pub(super) fn of_run(object: &RecoveryRun) -> ReportOperation {
         verdict: run.verdict,
         ended: run.ended,
         from_point: object.spec.before.is_some(),
+        points: points.into_values().map(|point| point.name).collect(),
+        vms: Vec::new(),
         creation_time: run.creation_time,
         start_time: run.start_time,
         end_time: run.end_time,
@@ -148,16 +146,4 @@ fn fact<'a>(details: &'a Details, name: &str) -> Option<&'a str> {
 /// None if there is no value, or one is missing.
 fn highest(all: impl Iterator<Item = Option<i64>>) -> Option<i64> {
     all.collect::<Option<Vec<_>>>()?.into_iter().max()
-}
-
-/// A restore of VMs discards the writes from its point until they were stopped. The point may have expired since.
-fn discarded_seconds(details: &Details, points: &[Point]) -> Option<i64> {
-    if details.operation.verdict.health != Health::Ok {
-        return None;
-    }
-    let name = fact(details, POINT)?;
-    let point = points.iter().find(|it| it.name == name)?;
-    let stop = FailoverState::StoppingOnSource.as_str();
-    let stop = details.steps.iter().find(|it| it.name == stop)?;
-    seconds(Some(&point.time), stop.end_time.as_ref())
 }

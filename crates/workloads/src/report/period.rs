@@ -2,11 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::{conditions, meta, object};
+use farshore_common::{conditions, object};
 use farshore_plan_api::RecoveryPlan;
-use farshore_ramen_api::DRPlacementControl;
-use farshore_site_recovery_api::{ProtectionGroup, ProtectionZone};
-use farshore_testudo_api::DisasterInstance;
+use farshore_site_recovery_api::ProtectionGroup;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -22,16 +20,15 @@ use crate::board::operations::Sort;
 use crate::board::plans::{self, PlanRow};
 use crate::board::rows::{Category, Subject, Vm};
 use crate::board::{Board, Health, HubObjects};
-use crate::points::{Group, RecoveryPoints, Workload};
+use crate::points::{RecoveryPoints, Workload};
 use crate::unprotected::Protected;
 
 impl PeriodReport {
     /// The period ends `now`.
     pub fn of(records: Records, since: Timestamp, now: Timestamp) -> Self {
         let board = Board::of(&records.objects, now);
-        let points = points(&records.objects);
-        let of_workload = |id: &str| points.get(id).map_or(&[][..], |it| &it.points[..]);
-        let on_record = operations::all(&records.objects, of_workload);
+        let points = points(&records.objects, &board);
+        let on_record = operations::all(&records.objects);
         let in_period = on_record.iter().filter(|it| is_in_period(it, since));
         let operations = Vec::from_iter(in_period.cloned());
         let parts = Parts {
@@ -62,6 +59,11 @@ impl PeriodReport {
                 ..summary(&workloads, &operations, since)
             },
             unknown: unknown(&records, &clusters),
+            unread_clusters: clusters
+                .iter()
+                .filter(|cluster| !matches!(records.sites.get(*cluster), Some(Ok(_))))
+                .cloned()
+                .collect(),
             clusters: clusters.into_iter().collect(),
             coverage: coverage::all(&records, &workloads, &on_record),
             workloads,
@@ -74,31 +76,13 @@ impl PeriodReport {
     }
 }
 
-/// By the workloads' ids. The zone has the points of a group without a protected member.
-fn points(objects: &HubObjects) -> BTreeMap<String, RecoveryPoints> {
-    let mut all = BTreeMap::new();
-    for group in objects.all::<ProtectionGroup>() {
-        let (namespace, name) = meta::namespace_and_name(&group.metadata);
-        let zones = objects.within::<ProtectionZone>(namespace);
-        let orphaned = zones
-            .flat_map(|it| &it.status)
-            .flat_map(|it| &it.orphaned_points);
-        let workload = Workload::ProtectionGroup(Box::new(Group {
-            namespace: namespace.into(),
-            name: name.into(),
-            object: Some(group.clone()),
-            orphaned: orphaned.filter(|it| it.group == name).cloned().collect(),
-        }));
-        all.insert(id_of(group), workload.points());
-    }
-    for instance in objects.all::<DisasterInstance>() {
-        let workload = Workload::DisasterInstance(Box::new(instance.clone()));
-        all.insert(id_of(instance), workload.points());
-    }
-    for application in objects.all::<DRPlacementControl>() {
-        all.insert(id_of(application), Workload::Application.points());
-    }
-    all
+/// By the workloads' ids.
+fn points(objects: &HubObjects, board: &Board) -> BTreeMap<String, RecoveryPoints> {
+    let listed = |subject: &Subject| {
+        let workload = Workload::find(objects, &subject.id)?;
+        Some((subject.id.clone(), workload.points_on(board, &subject.id)))
+    };
+    board.subjects().into_iter().filter_map(listed).collect()
 }
 
 /// One without any time is kept, because it may be in the period.
@@ -151,6 +135,7 @@ impl Parts<'_> {
                 changes: it.changes.clone(),
                 volumes_only: it.volumes_only,
                 powered_on: it.powered_on,
+                point_only: it.point_only,
                 rto_seconds: self.rto_of(&it.id),
             }),
         }
@@ -180,6 +165,7 @@ impl Parts<'_> {
                 changes: changes.collect(),
                 volumes_only: false,
                 powered_on: false,
+                point_only: false,
                 rto_seconds: self.rto_of(&it.run),
             }),
         }
@@ -273,7 +259,8 @@ fn summary(
     let count = |is: &dyn Fn(&ReportWorkload) -> bool| workloads.iter().filter(|it| is(it)).count();
     let of = |category| count(&|it| it.category == category);
     let is_recent = |test: &ReportTest| {
-        test.passed && !test.volumes_only && !test.powered_on && test.time.0 >= since
+        let is_partial = test.volumes_only || test.powered_on || test.point_only;
+        test.passed && !is_partial && test.time.0 >= since
     };
     ReportSummary {
         workloads: workloads.len(),

@@ -1,7 +1,6 @@
 //! The report of one operation or run: its entry in the report of a period, with its details and its evidence.
 
 use farshore_common::object::{items, path, text};
-use farshore_common::points::Point;
 use farshore_plan_api::{RUN, RecoveryRun};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Deserialize;
@@ -12,7 +11,6 @@ use super::operations;
 use crate::board::operations::{Details, seconds};
 use crate::board::runs::RunDetails;
 use crate::migrate::redacted;
-use crate::points::Workload;
 use crate::response_types;
 
 /// The parts of a spec that may hold a credential: hooks carry commands and environments, and rules rewrite Secrets.
@@ -102,19 +100,13 @@ impl OperationRecords {
         let metadata = &self.object["metadata"];
         metadata["labels"][RUN].is_string() || metadata["annotations"][RUN].is_string()
     }
-
-    fn points(&self) -> Vec<Point> {
-        let subject = self.subject.as_ref();
-        let workload = subject.and_then(|it| Workload::deserialize(it).ok());
-        workload.map(|it| it.points().points).unwrap_or_default()
-    }
 }
 
 impl OperationReport {
     pub fn of(records: &OperationRecords, proof: Proof) -> Self {
         let (mut details, metadata) = (records.details.clone(), &records.object["metadata"]);
         let own = Deserialize::deserialize(metadata).unwrap_or_default();
-        let entry = operations::of_engine(&details, &own, &records.runs, &records.points());
+        let entry = operations::of_engine(&details, &own, &records.runs);
         details
             .operation
             .requested_by

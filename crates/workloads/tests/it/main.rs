@@ -7,6 +7,7 @@ mod board;
 mod cases;
 mod dependents;
 mod fleet;
+mod last_test;
 mod offers;
 mod points;
 mod report;

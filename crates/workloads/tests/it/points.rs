@@ -58,7 +58,7 @@ fn objects(manifests: &[Value]) -> HubObjects {
 }
 
 /// Decides on a hub that has these objects, and accepts every dry run without a warning.
-fn decide<T>(manifests: &[Value], decide: impl Fn(&Context) -> T) -> T {
+pub fn decide<T>(manifests: &[Value], decide: impl Fn(&Context) -> T) -> T {
     let (objects, now) = (objects(manifests), NOW.parse::<Timestamp>().unwrap());
     let (board, mut answers) = (Board::of(&objects, now), Answers::default());
     loop {
@@ -175,7 +175,7 @@ fn a_restore_needs_the_site_of_its_point_and_a_planned_one_needs_both() {
 fn a_restore_of_testudo_that_has_not_begun_is_no_failover() {
     let request: DisasterOperation =
         from_value(written(&restored("DisasterInstance", |_| {}))).unwrap();
-    assert!(request.details().unwrap().operation.from_point);
+    assert_eq!(request.details().unwrap().operation.point.unwrap(), "early");
 }
 
 #[test]

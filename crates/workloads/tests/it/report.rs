@@ -301,6 +301,9 @@ fn operations_have_their_requester_approver_and_result() {
     step["metadata"]["labels"] = json!({farshore_plan_api::RUN: "run"});
     restore["metadata"]["annotations"] = json!({farshore_site_recovery_api::restore::POINT: "early", "farshore/requested-by": "rita", "farshore/requester-checked": "true"});
     restore["status"]["conditions"] = json!([condition(POINT_RESTORED, "True")]);
+    // Its point has expired.
+    restore["status"]["point"] = json!("expired");
+    restore["status"]["pointTime"] = json!(at("09:00"));
     let report = json_of(&[zone(1), vec![failover("old", "08"), restore, step, run("")]].concat());
     let all = report["operations"].as_array().unwrap();
     let rows = Value::from_iter(
@@ -313,6 +316,8 @@ fn operations_have_their_requester_approver_and_result() {
         ["Restore", "rita", null, 3660],
     ]);
     assert_eq!(rows, wanted);
+    let restored = ["points", "vms", "rtoSeconds"].map(|field| &all[2][field]);
+    assert_eq!(json!(restored), json!([["expired"], ["shop/vm-0"], 60]));
     assert_eq!(all[1]["approvals"], json!([{"step": "go", "by": "olga"}]));
     assert_eq!(report["summary"]["unsuccessfulOperations"], 1);
     assert_eq!(report["workloads"][0]["measured"]["rtoSeconds"], 60);

@@ -74,9 +74,13 @@ response_types! {
         pub creation_time: Option<Time>,
         pub start_time: Option<Time>,
         pub end_time: Option<Time>,
-        /// Whether it tests or restores a recovery point. That shows neither whether a failover would work, nor how long it takes.
+        /// The recovery point that it tests or restores. It then shows neither whether a failover would work, nor how long it takes.
+        pub point: Option<String>,
+        /// The recovery point that holds the state from before a restore. It may have expired, or had nothing to keep.
+        pub undo_point: Option<String>,
+        /// The VMs that it restores or copies, as `namespace/name`.
         #[serde(skip)]
-        pub from_point: bool,
+        pub restored_vms: Vec<String>,
         /// Whether it found the workload on its target already, and so shows nothing either.
         #[serde(skip)]
         pub is_noop: bool,
@@ -199,7 +203,7 @@ pub(super) fn all(objects: &HubObjects) -> Vec<Operation> {
 /// The newest operation of a sort on a subject that went well.
 pub fn last_good<'a>(all: &'a [Operation], subject: &str, sort: Sort) -> Option<&'a Operation> {
     all.iter()
-        .filter(|o| !o.from_point && !o.is_noop)
+        .filter(|o| o.point.is_none() && !o.is_noop)
         .find(|o| o.sort == sort && o.subject == subject && o.verdict.health == Health::Ok)
 }
 
@@ -231,7 +235,9 @@ impl Operation {
             creation_time: object.creation_timestamp(),
             start_time: None,
             end_time: None,
-            from_point: false,
+            point: None,
+            undo_point: None,
+            restored_vms: Vec::new(),
             is_noop: false,
             step_seconds: BTreeMap::new(),
         }

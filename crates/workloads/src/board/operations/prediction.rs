@@ -26,7 +26,7 @@ impl Details {
         let own = &self.operation;
         let is_earlier = |other: &&Operation| {
             (&other.subject, other.sort) == (&own.subject, own.sort)
-                && other.from_point == own.from_point
+                && other.point.is_some() == own.point.is_some()
                 && other.id != own.id
                 && other.verdict.health == Health::Ok
                 && !other.step_seconds.is_empty()

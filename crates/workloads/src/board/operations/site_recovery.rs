@@ -48,11 +48,8 @@ impl OperationRecord for FailoverRequest {
             (true, true) => "Failback",
         };
         let risk = conditions::get(&status.conditions, failover::DATA_AT_RISK);
+        let restored_vms = restored_vms(self);
         let rpo = match risk {
-            _ if self.point().is_some() => (
-                None,
-                Some("The writes after the recovery point were discarded.".to_owned()),
-            ),
             Some(risk) => (
                 (risk.status == "False").then_some(0),
                 Some(risk.message.clone()),
@@ -66,11 +63,16 @@ impl OperationRecord for FailoverRequest {
             if vm.end_time.is_none() && vm.phase != VmFailoverPhase::Running {
                 return workload(vm);
             }
-            Workload {
-                rpo_seconds: rpo.0,
-                rpo_note: rpo.1.clone(),
-                ..workload(vm)
-            }
+            let mut row = workload(vm);
+            (row.rpo_seconds, row.rpo_note) = if restored_vms.contains(&row.name) {
+                let note = "The writes after the recovery point were discarded.";
+                (discarded_seconds(self), Some(note.into()))
+            } else if self.point().is_some() {
+                (planned.then_some(0), None)
+            } else {
+                rpo.clone()
+            };
+            row
         };
         let lock = status.lock.as_ref().map(|lock| {
             let held = conditions::is_true(&status.conditions, failover::LOCKED);
@@ -107,6 +109,11 @@ impl OperationRecord for FailoverRequest {
                 .collect(),
             facts: facts([
                 ("Recovery point", self.point().map(String::from)),
+                (
+                    "VMs",
+                    (!restored_vms.is_empty()).then(|| list(&restored_vms)),
+                ),
+                ("Undo point", status.undo_point.clone()),
                 ("Reason", spec.reason.clone()),
                 ("Forced", spec.force.then(|| "Yes".into())),
                 (
@@ -126,7 +133,9 @@ impl OperationRecord for FailoverRequest {
             ]),
             operation: Operation {
                 unplanned: !planned,
-                from_point: self.point().is_some(),
+                point: self.point().map(String::from),
+                undo_point: status.undo_point,
+                restored_vms,
                 source_cluster: status.source_cluster,
                 target_cluster: Some(spec.target_cluster.clone()),
                 verdict,
@@ -142,6 +151,28 @@ impl OperationRecord for FailoverRequest {
             checks: status.conditions,
         })
     }
+}
+
+/// Empty unless it is a restore.
+fn restored_vms(request: &FailoverRequest) -> Vec<String> {
+    if request.point().is_none() {
+        return Vec::new();
+    }
+    let selected = request.restored_vms().unwrap_or_default();
+    if !selected.is_empty() {
+        return selected.iter().map(ToString::to_string).collect();
+    }
+    let all = request.status.iter().flat_map(|status| &status.vm_statuses);
+    all.map(|vm| format!("{}/{}", vm.vm_namespace, vm.vm_name))
+        .collect()
+}
+
+/// A restore discards the writes from its point until the VMs were stopped.
+fn discarded_seconds(request: &FailoverRequest) -> Option<i64> {
+    let status = request.status.as_ref()?;
+    let mut steps = status.steps.iter();
+    let stop = steps.find(|step| step.name == FailoverState::StoppingOnSource)?;
+    seconds(status.point_time.as_ref(), stop.end_time.as_ref())
 }
 
 /// The steps that every failover has, and this one has not reached. The status lists only those that have begun.
@@ -288,7 +319,7 @@ impl OperationRecord for TestFailover {
                 ),
             ]),
             operation: Operation {
-                from_point: self.point().is_some(),
+                point: self.point().map(String::from),
                 target_cluster: status.target_cluster,
                 verdict,
                 ended,

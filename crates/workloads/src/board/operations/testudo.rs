@@ -61,6 +61,9 @@ impl OperationRecord for DisasterOperation {
                 ),
                 rpo_seconds: seconds(point, stopped),
                 rpo_note: point.map(|time| {
+                    if spec.point.is_some() {
+                        return "The writes after the recovery point were discarded.".into();
+                    }
                     format!(
                         "The application started with the data written before {}.",
                         moment(time.0)
@@ -88,11 +91,16 @@ impl OperationRecord for DisasterOperation {
                 .collect(),
             workloads: moved.collect(),
             facts: facts([
-                ("Recovery point", point.map(|time| moment(time.0))),
+                (
+                    "Recovery point",
+                    spec.point.clone().or(point.map(|time| moment(time.0))),
+                ),
+                ("Undo point", status.undo_point_name.clone()),
                 ("Rollback reason", status.auto_cancel_reason),
             ]),
             operation: Operation {
-                from_point: spec.operation_type == Restore,
+                point: spec.point.clone(),
+                undo_point: status.undo_point_name,
                 unplanned: sort == Sort::Failover && spec.force,
                 source_cluster: status.source_cluster,
                 target_cluster: status.target_cluster,
@@ -184,7 +192,7 @@ impl OperationRecord for DisasterDrill {
                 verdict,
                 ended: matches!(self.state(), DrillState::CleanedUp | DrillState::Failed),
                 stoppable: !spec.cleanup,
-                from_point: point.is_some(),
+                point: point.cloned(),
                 start_time: status.start_time,
                 end_time: status.completion_time,
                 ..operation

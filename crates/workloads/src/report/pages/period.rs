@@ -1,6 +1,6 @@
 //! The page of a period. The summary comes first, and the long lists of VMs and operations last.
 
-use farshore_common::words::{count, list_by, moment};
+use farshore_common::words::{count, list, list_by, moment};
 
 use crate::board::Health;
 use crate::board::objects::path_in;
@@ -141,6 +141,7 @@ fn summary(page: &mut Document, report: &PeriodReport) {
     };
     let unprotected = |n: usize| {
         let cell = match n {
+            0 if !report.unread_clusters.is_empty() => Cell::state(Health::Unknown, "Unknown"),
             0 => Cell::new(0),
             n => Cell::state(Health::Critical, n),
         };
@@ -268,7 +269,7 @@ fn workload(own: &ReportWorkload) -> [Cell; 6] {
 
 fn test(test: Option<&ReportTest>) -> Cell {
     let health = match test {
-        Some(test) if !test.passed => Health::Critical,
+        Some(test) if !test.passed && !test.point_only => Health::Critical,
         Some(test) if test.changes.is_empty() => Health::Ok,
         _ => Health::Warning,
     };
@@ -368,6 +369,8 @@ fn operation(own: &ReportOperation) -> [Cell; 8] {
         Cell::time(own.creation_time.as_ref()),
         Cell::new(&own.title)
             .detail(path_in(&own.id).to_owned())
+            .detail((!own.points.is_empty()).then(|| format!("Point: {}", own.points.join(", "))))
+            .detail((!own.vms.is_empty()).then(|| format!("VMs: {}", list(&own.vms))))
             .detail(own.reason.as_ref().map(|it| format!("Reason: {it}"))),
         Cell::new(reference(&own.subject)).detail(target.map(|it| format!("Target: {it}"))),
         Cell::new(own.requested_by.as_deref().unwrap_or(labels::NOT_RECORDED)).detail(

@@ -128,7 +128,7 @@ fn steps(page: &mut Document, details: &Details) {
         let rows = details.steps.iter().map(|it| {
             let (start, end) = (it.start_time.as_ref(), it.end_time.as_ref());
             [
-                Cell::new(&it.name),
+                Cell::new(&it.title),
                 Cell::new(format!("{:?}", it.state)),
                 Cell::time(start),
                 Cell::optional(seconds(start, end).map(duration)),
@@ -169,7 +169,7 @@ fn results_of_run(page: &mut Document, details: &RunDetails) {
     }
     let lacks = match run.mode {
         Mode::Test => "Not in the copy of",
-        _ => "Data lost in",
+        _ => "Missing in",
     };
     for step in &details.steps {
         let Some(loss) = &step.data_loss else {

@@ -3,7 +3,7 @@
 use farshore_common::outcome::End;
 use farshore_plan_api::plan::{CheckResult, ObjectRef, Step};
 use farshore_plan_api::run::{Action, Task};
-use farshore_ramen_api::test::{refusal, unsupported};
+use farshore_ramen_api::test::{DRTestSpec, NetworkIsolation, refusal, unsupported};
 use farshore_ramen_api::{DRPlacementControl, DRTest};
 use serde_json::json;
 
@@ -78,17 +78,13 @@ pub(super) fn run(cx: &mut Context, task: &mut Task) -> Outcome {
     for (at, key) in step.dr_placement_controls.iter().zip(requests(cx)) {
         // The step counts as requested only when each of its tests exists.
         let found = cx.request::<DRTest>(&mut task.clone(), &key, |cx, task| {
-            let mut spec = json!({"drpcName": at.name});
+            let mut spec = DRTestSpec::new(&at.name);
             if step.test_without_isolation {
-                spec["networkIsolation"] = "None".into();
+                spec.network_isolation = NetworkIsolation::None;
             }
-            if let Some(seconds) = timeout::chosen(step) {
-                spec["timeoutSeconds"] = seconds.into();
-            }
-            if let Some(seconds) = timeout::test_lifetime(cx.scope.plan, step) {
-                spec["ttlSeconds"] = seconds.into();
-            }
-            Ok(cx.manifest(&key, task, spec))
+            spec.timeout_seconds = timeout::chosen(step);
+            spec.ttl_seconds = timeout::test_lifetime(cx.scope.plan, step);
+            Ok(cx.manifest(&key, task, json!(spec)))
         });
         outcomes.push(found.map(|test| {
             let end = test.outcome().end;
