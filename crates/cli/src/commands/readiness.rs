@@ -6,6 +6,7 @@ use farshore_plan_api::plan::{Check, CheckResult, condition, reason};
 use farshore_plan_core::checks;
 use farshore_workloads::board::Board;
 use farshore_workloads::board::rows::Engine;
+use farshore_workloads::propose::run::check_line;
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -172,24 +173,11 @@ fn text(entries: &[Entry], all: bool) -> String {
             text += &format!("\n\n{} {}", entry.kind, title(entry));
         }
         for check in shown {
-            text += &format!("\n  {}", line(check));
+            text += &format!("\n  {}", check_line(check));
             told.push(&check.message);
         }
     }
     text
-}
-
-/// A check as one line.
-pub fn line(check: &Check) -> String {
-    let step = if check.step.is_empty() {
-        String::new()
-    } else {
-        format!("{}: ", check.step)
-    };
-    let message = farshore_common::text::line(&check.message);
-    format!("{:7}  {step}{}. {message}", check.result, check.name)
-        .trim_end()
-        .into()
 }
 
 #[cfg(test)]
