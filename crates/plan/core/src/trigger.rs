@@ -81,11 +81,8 @@ pub(crate) fn decide(
             Some(loss) => {
                 let (namespace, name) = meta::namespace_and_name(&loss.group.metadata);
                 let why = format!("The plan is invalid: {why}");
-                stalled(
-                    loss,
-                    &why,
-                    &by_hand(&format!("pg/{namespace}/{name}"), loss),
-                )
+                let command = by_hand(&format!("pg/{namespace}/{name}"), loss);
+                stalled(loss, &why, &format!("{command} --ignore-recovery-plans"))
             }
             None => (Truth::False, reason::NOT_ARMED, why),
         },

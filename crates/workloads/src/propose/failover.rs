@@ -38,6 +38,12 @@ pub(super) fn mode(asked: &Failover) -> Mode {
     }
 }
 
+/// Whether the plan with this id has had its run since a site was lost. What that has left behind is named to start without it.
+pub(super) fn has_had_its_run(cx: &Context, asked: &Failover, plan: &str) -> bool {
+    let mut tried = cx.board.outages.iter().flat_map(|outage| &outage.failovers);
+    asked.unplanned && asked.from.is_none() && tried.any(|failover| failover.id == plan)
+}
+
 /// None if the workload fails over by itself. Some VMs of a group always do, and so does all while the plan operator is down.
 pub fn covering_plan(cx: &Context, asked: &Failover) -> Option<CoveringPlan> {
     if asked.ignore_plans
@@ -53,6 +59,9 @@ pub fn covering_plan(cx: &Context, asked: &Failover) -> Option<CoveringPlan> {
     };
     let mut found = Vec::new();
     for plan in cx.objects.all::<RecoveryPlan>() {
+        if has_had_its_run(cx, asked, &id_of(plan)) {
+            continue;
+        }
         let is_home = plan.spec.primary.name == target;
         let failover = Failover {
             id: id_of(plan),

@@ -91,6 +91,7 @@ fn take_runs(cx: &Context, ids: &mut Vec<String>, asked: &Failover) -> Vec<Recov
     runs.retain(|run| {
         run.workloads.iter().all(|id| selected.contains(id))
             && (asked.to.is_none() || asked.to == run.target_cluster)
+            && !failover::has_had_its_run(cx, asked, &run.id)
     });
     ids.retain(|id| !runs.iter().any(|run| run.workloads.contains(id)));
     runs

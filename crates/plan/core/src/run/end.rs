@@ -137,7 +137,7 @@ impl Round<'_> {
         let names = Vec::from_iter(down.map(|key| reference(&key)));
         (!names.is_empty()).then(|| {
             format!(
-                "The other workloads can start without the plan. Run: kubectl dr failover {} --to {} --type unplanned",
+                "The other workloads can start without the plan. Run: kubectl dr failover {} --to {} --type unplanned --ignore-recovery-plans",
                 names.join(" "),
                 self.scope.target.name
             )
