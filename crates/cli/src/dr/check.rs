@@ -3,6 +3,7 @@
 use farshore_common::problem::split_command;
 use farshore_common::words;
 use farshore_plan_api::plan;
+use farshore_testudo_api::DisasterInstance;
 use farshore_workloads::board::rows::Exposure;
 use farshore_workloads::board::{Health, Verdict};
 
@@ -12,7 +13,6 @@ use super::name::Name;
 use super::object::{Kind, Object, age};
 use super::scope::{Scope, Selector};
 use super::status::Command;
-use super::testudo;
 use crate::check::finding::{Finding, Outcome, Place, Report};
 use crate::check::{self, Args};
 use crate::cluster::Access;
@@ -226,10 +226,14 @@ impl Judge<'_> {
     fn replica(&self) -> Option<Finding> {
         let object = self.object;
         let exposure = object.exposure.as_ref()?;
+        let members = self.inventory.family(object);
+        let lacks_standby = |member: &Object| {
+            let instance = self.inventory.resource(member);
+            instance.is_ok_and(DisasterInstance::lacks_standby)
+        };
+        let lacks_standby = members.into_iter().any(lacks_standby);
         let (result, fix) = match exposure {
-            _ if testudo::reprotect(self.inventory, object).is_some() => {
-                (Outcome::Failed, self.run("protect", " --wait"))
-            }
+            _ if lacks_standby => (Outcome::Failed, self.run("protect", " --wait")),
             Exposure::Everything => (Outcome::Failed, self.explain()),
             Exposure::Unknown => (Outcome::Unknown, self.explain()),
             Exposure::Untold => (Outcome::Warning, "Check the storage's own report".into()),
