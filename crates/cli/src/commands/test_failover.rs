@@ -2,12 +2,8 @@
 
 use std::time::Duration;
 
-use farshore_client::operations::{Proposer, Sender};
-use farshore_client::{requester, rest};
 use farshore_common::words;
 use farshore_site_recovery_api::{ProtectionGroup, TestFailover};
-use farshore_workloads::action::Action;
-use farshore_workloads::board::Board;
 use farshore_workloads::board::objects::id_of;
 use farshore_workloads::propose::clean_up::CleanUp;
 use farshore_workloads::propose::test::Test;
@@ -16,11 +12,9 @@ use kube::ResourceExt;
 
 use super::failover_status::{find, has_ended, vm_lines};
 use super::options::WaitOptions;
+use super::proposals::{self, Reading};
 use super::session::{Hub, Session, age, title};
-use super::spelling;
-use crate::cluster::{host, name};
-use crate::exit::Exit;
-use crate::resources::Resources;
+use crate::cluster::name;
 use crate::table::cell;
 use crate::time;
 use crate::wait::{self, Line, line};
@@ -126,36 +120,14 @@ pub async fn report_cleanup(
 
 /// Sends the proposal of a group's test or of its cleanup, and returns that test. `hub` is within the group's zone.
 pub async fn send(hub: &Hub, proposal: &Proposal) -> anyhow::Result<TestFailover> {
-    if let Some(blocker) = proposal.blockers.first() {
-        let why = spelling::blocker(blocker, &|action: &Action| hub.spell(action));
-        return Err(Exit::from(blocker.kind).because(why));
-    }
+    proposals::refuse(hub, &proposal.blockers)?;
     hub.warn(&proposal.warnings);
-    let client = &hub.cluster.client;
-    let user = requester::name(client).await;
-    let sender = Sender {
-        hub: client,
-        manager: if hub.is_dr() { "kubectl-dr" } else { "pgctl" },
-        user: user.as_deref(),
-        now: host::clock().now(),
-    };
-    let sent = sender.send(&proposal.writes).await;
-    let test = sent.map_err(|unsent| unsent.error)?.pop();
-    Ok(rest::typed(
-        test.map(|sent| sent.object).unwrap_or_default(),
-    )?)
+    Ok(proposals::send(hub, proposal).await?.0)
 }
 
 async fn propose(session: &Session, intent: &Intent) -> anyhow::Result<Proposal> {
-    let resources = Resources::read(&session.cluster, Some(&session.namespace), None).await?;
-    let now = host::clock().now();
-    let proposer = Proposer {
-        hub: &session.cluster.client,
-        objects: &resources.objects,
-        board: &Board::of(&resources.objects, now),
-        now,
-    };
-    Ok(proposer.propose(intent).await)
+    let reading = Reading::new(session, &session.namespace).await?;
+    Ok(reading.proposer(session).propose(intent).await)
 }
 
 impl TestOptions {

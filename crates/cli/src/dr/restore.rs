@@ -6,6 +6,7 @@ use farshore_workloads::points;
 use farshore_workloads::propose::restore::{NewRestore, with_question};
 
 use super::context::Context;
+use super::inventory::Inventory;
 use super::name::Name;
 use super::object::{Kind, Object};
 use super::points::{PointOptions, refuse_missing, subject};
@@ -76,7 +77,7 @@ impl Restore {
             _ => &named,
         };
         if object.kind == Kind::RecoveryPlan {
-            return self.run_plan(hub, object).await;
+            return self.run_plan(hub, &inventory, object).await;
         }
         subject::require_points(object)?;
         let Some(point) = self.selection.selection() else {
@@ -109,7 +110,7 @@ impl Restore {
         submit(hub, &inventory, &[proposal], how).await
     }
 
-    async fn run_plan(self, hub: &Hub, plan: &Object) -> anyhow::Result<()> {
+    async fn run_plan(self, hub: &Hub, inventory: &Inventory, plan: &Object) -> anyhow::Result<()> {
         if self.kind != FailoverType::Planned
             || !self.vms.is_empty()
             || self.copy.is_some()
@@ -130,6 +131,9 @@ impl Restore {
             confirmation: self.confirmation,
             waiting: self.waiting,
         };
-        start.run(&hub.within(&plan.namespace)).await
+        let within = hub.within(&plan.namespace);
+        start
+            .start(&within, proposer(hub, inventory), inventory.resource(plan)?)
+            .await
     }
 }

@@ -57,7 +57,7 @@ impl Test {
         );
         let usage = |why: String| Err(Exit::Usage.because(why));
         match object.kind {
-            Kind::RecoveryPlan => self.run_plan(hub, object).await,
+            Kind::RecoveryPlan => self.run_plan(hub, &inventory, object).await,
             Kind::ProtectionRequest => usage(format!(
                 "{reference} is tested with its group; name that, and select the VM with --vms"
             )),
@@ -125,7 +125,7 @@ impl Test {
         Ok(())
     }
 
-    async fn run_plan(self, hub: &Hub, plan: &Object) -> anyhow::Result<()> {
+    async fn run_plan(self, hub: &Hub, inventory: &Inventory, plan: &Object) -> anyhow::Result<()> {
         if self.options.is_given() {
             let why = "--ttl, --vms and --no-isolation apply only to the test of one workload";
             return Err(Exit::Usage.because(why));
@@ -155,6 +155,9 @@ impl Test {
             confirmation: self.confirmation,
             waiting: self.waiting,
         };
-        start.run(&hub.within(&plan.namespace)).await
+        let within = hub.within(&plan.namespace);
+        start
+            .start(&within, proposer(hub, inventory), inventory.resource(plan)?)
+            .await
     }
 }

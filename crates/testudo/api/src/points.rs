@@ -4,13 +4,11 @@ use farshore_common::points::Point;
 use farshore_common::retention::Retention;
 pub use farshore_common::retention::Thinning;
 use farshore_common::{meta, spelling, time, words};
-use serde_json::{Value, json};
 
 pub use super::kept_point::{KeepPoint, KeptPoint, PointClaims, PointSettings, UndoPoint};
 use crate::app_restore::Part;
 use crate::drill::reason::BACKUP_UNAVAILABLE;
 use crate::instance::{DisasterInstance, StandbyLock};
-use crate::operation::OperationType;
 use crate::operation::reason::{INVALID_STATE, STANDBY_INCOMPLETE};
 use crate::sync::{Cause, Run};
 
@@ -175,9 +173,4 @@ impl DisasterInstance {
             message,
         })
     }
-}
-
-/// The spec of the DisasterOperation that restores a point.
-pub fn restore_spec(instance: &str, point: &str) -> Value {
-    json!({"instanceName": instance, "operationType": OperationType::Restore, "point": point})
 }

@@ -67,11 +67,3 @@ pub(super) fn dry_run<K: Request>(
         _ => Err(refusal),
     }
 }
-
-/// The step of a proposal that repeats a running request.
-pub(super) fn joins(new: &Value) -> String {
-    format!(
-        "Start nothing new: {} is running, and does the same.",
-        object::name(new)
-    )
-}

@@ -1,7 +1,6 @@
 //! Makes a recovery point production, or creates VMs from it.
 
-use farshore_common::words;
-use farshore_plan_api::RecoveryPlan;
+use farshore_common::{object, words};
 use farshore_plan_api::plan::Mode;
 use farshore_site_recovery_api::restore_request::{RestoreRequestSpec, reasons, refusal};
 use farshore_site_recovery_api::{FailoverRequest, ProtectionRequest, RestoreRequest, VmRef};
@@ -9,15 +8,14 @@ use farshore_testudo_api::DisasterOperation;
 use serde_json::{Value, json};
 
 use super::context::Context;
+use super::failover::bypassed_plans;
 use super::points::{self, describe, not_found};
 use super::proposal::{Blocker, BlockerKind, Proposal, Write};
 use super::request;
 use crate::action::Action;
 use crate::assess::restore::assess;
 use crate::board::kind::Kind;
-use crate::board::objects::id_of;
 use crate::board::operations::CHANGE_CAUSE;
-use crate::board::plans::covered;
 use crate::points::{Restore, RestoreSpec, Route, Selection, Way, Workload, parse_copy, parse_vm};
 
 /// A restore, as the user has typed it.
@@ -109,7 +107,7 @@ fn fill(
     let spec = spec.map_err(|(field, why)| Blocker::invalid(field, why))?;
     let (new, lines) = try_request(cx, id, spec, asked)?;
     let Some(lines) = lines else {
-        proposal.steps.push(points::joins(&new));
+        *proposal = std::mem::take(proposal).joining(object::name(&new));
         proposal.destructive = way == Way::Replace;
         proposal.writes.push(Write::Create(new));
         return Ok(question);
@@ -139,7 +137,7 @@ fn fill(
         proposal.next = Some(list.because(undo));
     }
     if way == Way::Replace {
-        proposal.dependents = bypassed_plans(cx, id);
+        proposal.dependents = bypassed_plans(cx, &[id.into()], Mode::Restore);
     }
     Ok(question)
 }
@@ -220,26 +218,12 @@ fn try_request(
             Ok((new, lines))
         }
         RestoreSpec::Operation(spec) => {
-            let new = request::new::<DisasterOperation>(cx.objects, namespace, stem, spec);
+            let new =
+                request::new::<DisasterOperation>(cx.objects, namespace, stem, spec.smallest());
             let lines = points::dry_run::<DisasterOperation>(cx, &new)?;
             Ok((new, lines))
         }
     }
-}
-
-fn bypassed_plans(cx: &Context, id: &str) -> Vec<String> {
-    let has_it = |plan: &&RecoveryPlan| {
-        let mut all = covered(cx.objects, plan, Mode::Restore).into_iter();
-        all.any(|workload| workload == id)
-    };
-    let warning = |plan: &RecoveryPlan| {
-        format!(
-            "This restores {} without the order, approvals and Jobs of {}.",
-            cx.reference(id),
-            cx.reference(&id_of(plan))
-        )
-    };
-    cx.objects.all().filter(has_it).map(warning).collect()
 }
 
 /// The title, and the question if anything is at risk.

@@ -105,6 +105,7 @@ fn sync(
     }
     let retention = asked.keep.clone();
     let spec = DisasterOperationSpec::take_point(name, KeepPoint { retention });
-    let new = request::new::<DisasterOperation>(cx.objects, namespace, (name, "point"), spec);
+    let new =
+        request::new::<DisasterOperation>(cx.objects, namespace, (name, "point"), spec.smallest());
     Ok(("Sync the data and the objects.".into(), Write::Create(new)))
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::points::Point;
-use farshore_common::{meta, spelling, words};
+use farshore_common::{meta, object, spelling, words};
 use farshore_ramen_api::test::{self as ramen, DRTestSpec};
 use farshore_ramen_api::{DRPlacementControl, DRTest};
 use farshore_site_recovery_api::test_failover::{self as site_recovery, TestFailoverSpec};
@@ -66,6 +66,8 @@ fn fill(cx: &Context, asked: &Test, proposal: &mut Proposal) -> Result<(), Block
     let (id, objects) = (asked.id.as_str(), cx.objects);
     let (kind, namespace, name) = Kind::split_id(id).ok_or_else(|| not_found(cx, id))?;
     check_options(kind, asked)?;
+    // The copy can write to production.
+    proposal.destructive = asked.no_isolation;
     let mut point = None;
     if let Some(selection) = &asked.point {
         let workload = points::workload(cx, id)?;
@@ -183,7 +185,7 @@ fn create<K: Request>(
 ) -> Result<(), Blocker> {
     match points::dry_run::<K>(cx, &new)? {
         Some(warnings) => proposal.warnings.extend(warnings),
-        None => proposal.steps = vec![points::joins(&new)],
+        None => *proposal = std::mem::take(proposal).joining(object::name(&new)),
     }
     proposal.writes.push(Write::Create(new));
     let id = proposal.subject.clone();

@@ -1,6 +1,6 @@
 //! A ProtectionGroup of Site Recovery.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::hold::HELD;
 use farshore_common::outcome::End;
@@ -16,9 +16,8 @@ use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use farshore_site_recovery_api::replication_group_status::RpoStatus;
 use farshore_site_recovery_api::restore_request::reasons::VM_GONE;
-use farshore_site_recovery_api::{
-    FailoverRequest, ProtectionGroup, TestFailover, restore, witness,
-};
+use farshore_site_recovery_api::test_failover::{NetworkIsolation, TestFailoverSpec};
+use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, TestFailover, witness};
 use serde_json::{Value, json};
 
 use super::automatic;
@@ -145,20 +144,23 @@ pub(super) fn point_checks(scope: &Scope, at: &ObjectRef, point: &str) -> Vec<Fi
     findings
 }
 
-/// The manifest of a request, for the step's point if it has one.
-fn manifest(cx: &Context, key: &Key, task: &Task, spec: Value) -> Value {
+/// The manifest of a request, with the annotations of its point if it has one.
+fn manifest(
+    cx: &Context,
+    key: &Key,
+    task: &Task,
+    spec: Value,
+    of_point: BTreeMap<String, String>,
+) -> Value {
     let mut request = cx.manifest(key, task, spec);
-    if let Some(point) = cx.scope.point(cx.step) {
-        request["metadata"]["annotations"][restore::POINT] = point.name.as_str().into();
+    for (name, value) in of_point {
+        request["metadata"]["annotations"][name] = value.into();
     }
     // A user who has given consent has taken the decision from the witness.
     if !task.forced
         && let Some(term) = automatic::term(cx.run, &cx.scope, cx.step)
     {
         request["metadata"]["annotations"][witness::TERM] = term.to_string().into();
-    }
-    if cx.run.spec.skip_undo_point {
-        request["metadata"]["annotations"][restore::SKIP_UNDO_POINT] = "true".into();
     }
     request
 }
@@ -211,12 +213,13 @@ pub(super) fn accepted_timeout(step: &Step) -> i32 {
 }
 
 fn dry_run_lines(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Seen<Vec<String>> {
+    let spec = spec(scope, at, point);
     let mut request = json!({
         "apiVersion": FAILOVER.api_version, "kind": FAILOVER.kind, "metadata": { "generateName": "dry-run-" },
-        "spec": spec(scope, at),
+        "spec": spec,
     });
-    if let Some(point) = point {
-        request["metadata"]["annotations"][restore::POINT] = point.into();
+    if point.is_some() {
+        request["metadata"]["annotations"] = json!(spec.point_annotations());
     }
     let query = Query::Warnings(Key::new(FAILOVER, &at.namespace, ""), request.to_string());
     scope.facts.ask(query)
@@ -267,15 +270,16 @@ fn dry_run(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Finding {
     ("DryRun", result, format!("{message} Run: {command}"))
 }
 
-fn spec(scope: &Scope, at: &ObjectRef) -> Value {
+fn spec(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> FailoverRequestSpec {
     let type_ = match scope.mode {
         Mode::Unplanned => FailoverType::Unplanned,
         _ => FailoverType::Planned,
     };
-    json!(FailoverRequestSpec {
+    FailoverRequestSpec {
         force: scope.force,
+        point: point.map(String::from),
         ..FailoverRequestSpec::new(&at.name, &scope.target.name, type_)
-    })
+    }
 }
 
 pub(super) fn data_at_risk(scope: &Scope, at: &ObjectRef) -> Option<DataLoss> {
@@ -323,16 +327,22 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         if is_there && !needs_start && cx.scope.mode != Mode::Restore {
             return cx.scope.already_there();
         }
-        let mut spec = spec(&cx.scope, at);
-        if task.forced {
-            spec["force"] = true.into();
-        }
+        let point = cx.scope.point(cx.step).map(|point| point.name.as_str());
+        let mut spec = spec(&cx.scope, at, point);
+        spec.force |= task.forced;
+        spec.skip_undo_point = cx.run.spec.skip_undo_point.then_some(true);
         // A restore's clones report no progress, and the engine's default would leave them less time than the step has.
         if timeout::chosen(cx.step).is_some() || cx.scope.mode == Mode::Restore {
-            spec["timeoutSeconds"] = accepted_timeout(cx.step).into();
+            spec.timeout_seconds = Some(accepted_timeout(cx.step));
         }
-        spec["reason"] = format!("RecoveryRun {}", meta::path(&cx.run.metadata)).into();
-        Ok(manifest(cx, &key, task, spec))
+        spec.reason = Some(format!("RecoveryRun {}", meta::path(&cx.run.metadata)));
+        Ok(manifest(
+            cx,
+            &key,
+            task,
+            json!(spec),
+            spec.point_annotations(),
+        ))
     })?;
     let end = request.outcome().end;
     let status = request.status.unwrap_or_default();
@@ -454,16 +464,22 @@ fn run_test(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
     let found: TestFailover = cx.request(task, &key, |cx, task| {
         // A point may hold the attacker too.
         let is_open = cx.step.test_without_isolation && cx.scope.points.is_none();
-        let mut spec = json!({
-            "protectionGroupRef": { "name": at.name }, "targetCluster": cx.scope.target.name,
-        });
+        let mut spec = TestFailoverSpec::new(&at.name);
+        spec.target_cluster = Some(cx.scope.target.name.clone());
+        spec.point = cx.scope.point(cx.step).map(|point| point.name.clone());
         if is_open {
-            spec["networkIsolation"] = "None".into();
+            spec.network_isolation = NetworkIsolation::None;
         }
         if let Some(seconds) = timeout::test_lifetime(cx.scope.plan, cx.step) {
-            spec["ttlSeconds"] = seconds.into();
+            spec.ttl_seconds = seconds;
         }
-        Ok(manifest(cx, &key, task, spec))
+        Ok(manifest(
+            cx,
+            &key,
+            task,
+            json!(spec),
+            spec.point_annotations(),
+        ))
     })?;
     // The steps after it need the test VMs, so a test that was cleaned up has failed them.
     let has_failed = found.fault().is_some() || found.cleanup_outcome().end.is_some();

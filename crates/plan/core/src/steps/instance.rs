@@ -9,7 +9,7 @@ use farshore_common::{conditions, meta};
 use farshore_plan_api::RUN;
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef};
 use farshore_plan_api::run::{Action, DataLoss, Task};
-use farshore_testudo_api::drill::DrillState;
+use farshore_testudo_api::drill::{DisasterDrillSpec, DrillState};
 use farshore_testudo_api::instance::{self, FsmState};
 use farshore_testudo_api::operation::{
     self, DisasterOperationSpec, DisasterOperationStatus, OperationState, OperationType, StepName,
@@ -274,14 +274,12 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
             }
         }
         if let Some(point) = point {
-            let mut spec = with_timeout(cx, points::restore_spec(&at.name, &point.name));
-            if cx.run.spec.skip_undo_point {
-                spec["skipFinalSync"] = true.into();
-            }
-            if cx.scope.force {
-                spec["allowIncompleteStandby"] = true.into();
-            }
-            return Ok(cx.manifest(&key, task, spec));
+            let spec = DisasterOperationSpec {
+                skip_final_sync: cx.run.spec.skip_undo_point,
+                allow_incomplete_standby: cx.scope.force,
+                ..DisasterOperationSpec::restore(&at.name, &point.name)
+            };
+            return Ok(cx.manifest(&key, task, with_timeout(cx, spec.smallest())));
         }
         let mut spec = spec(cx, at, OperationType::Failover);
         if task.action != Action::Stop {
@@ -469,18 +467,14 @@ fn drill(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
     let drill: DisasterDrill = cx.request(task, &key, |cx, task| {
         let instance: DisasterInstance = cx.scope.workload(&Key::of(INSTANCE, at))?;
         let copies = instance.spec.namespaces.iter();
-        let copies = BTreeMap::from_iter(copies.map(|name| (name, cx.unique(name, Action::Test))));
-        let spec = json!({
-            "instanceName": at.name, "targetCluster": cx.scope.target.name, "namespaceMapping": copies,
-            "confirmed": true,
-        });
-        let mut drill = cx.manifest(&key, task, spec);
-        if let Some(point) = point {
-            drill["spec"]["point"] = point.name.as_str().into();
-        } else if cx.step.test_without_isolation {
-            drill["spec"]["networkIsolation"] = json!(operation::NetworkIsolation::None);
+        let copies = copies.map(|name| (name.clone(), cx.unique(name, Action::Test)));
+        let mut spec = DisasterDrillSpec::of_instance(&at.name, BTreeMap::from_iter(copies));
+        spec.target_cluster = Some(cx.scope.target.name.clone());
+        spec.point = point.map(|point| point.name.clone());
+        if point.is_none() && cx.step.test_without_isolation {
+            spec.network_isolation = Some(operation::NetworkIsolation::None);
         }
-        Ok(drill)
+        Ok(cx.manifest(&key, task, json!(spec)))
     })?;
     if task.data_loss.is_none() {
         task.data_loss = data_at_risk(&cx.scope, at);

@@ -54,11 +54,9 @@ fn only_a_default_timeout_counts_from_the_last_progress() {
             let workload = with(workload.clone(), json!({ "timeoutSeconds": seconds }));
             let mut world = World::new([step("it", &[], workload)]);
             world.start(mode);
-            assert_eq!(
-                world.only(kind)["spec"][field].is_null(),
-                seconds == 900,
-                "{kind}"
-            );
+            // The spec of a test spells its default out.
+            let limit = world.only(kind)["spec"][field].clone();
+            assert_eq!(limit.is_null() || limit == 3600, seconds == 900, "{kind}");
             copy(&mut world, kind, 4);
             assert_eq!(world.task(task).state, expected, "{}", world.record());
             if expected == State::Running {

@@ -8,8 +8,8 @@ use farshore_lab::topology::peer_of;
 use farshore_simulation::invariant;
 use farshore_simulation::outcome::Broken;
 use farshore_simulation::steps::retry;
+use farshore_testudo_api::operation::DisasterOperationSpec;
 use farshore_testudo_api::operation::OperationType::SyncOnce;
-use farshore_testudo_api::points::restore_spec;
 use farshore_testudo_lab::SITES;
 use serde_json::{Value, json};
 
@@ -68,7 +68,7 @@ impl TestudoRun {
         let (name, source) = (self.name("restore"), self.primary());
         let target = self.user.apps(peer_of(source));
         let earlier = target.starts().len();
-        let mut spec = restore_spec(SHOP, &point.name);
+        let mut spec = DisasterOperationSpec::restore(SHOP, &point.name).smallest();
         spec["force"] = force.into();
         self.create("DisasterOperation", &name, spec).await?;
         let status = self.ended("DisasterOperation", &name).await?;
