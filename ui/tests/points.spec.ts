@@ -1,7 +1,7 @@
 // Recovery points are kept, tested and restored. The engines' scenarios check the data.
 
 import { expect, type Page } from "@playwright/test";
-import { confirm, go, isReadOnly, logIn, look, row, state, test } from "./browser";
+import { confirm, go, isReadOnly, logIn, look, notice, row, state, test } from "./browser";
 import { Lab } from "./lab";
 
 const lab = new Lab();
@@ -45,6 +45,73 @@ test("points are turned on after a preview, and one is taken on demand", async (
   await page.getByRole("button", { name: "Take a point" }).click();
   await confirm(page, "Take the point");
   await expect(point(page, "OnDemand")).toBeVisible();
+  await page.getByRole("button", { name: "Change the schedule" }).click();
+  await expect(page.getByLabel("Take a point every")).toHaveValue("24h");
+  await expect(page.getByLabel("Keep points for")).toHaveValue("30d");
+});
+
+test("while the link is cut, the list has the cause, and a restore shows its blocker beside the button", async ({
+  page,
+}) => {
+  await logIn(page, lab);
+  await open(page, "database");
+  await lab.fault("link cut");
+  await expect(page.getByRole("main")).toContainText("No new points are taken.");
+  await page.getByRole("heading", { name: "Recovery points have stopped" }).scrollIntoViewIfNeeded();
+  await look(page, "points-stopped");
+  await point(page).getByRole("button", { name: "Restore" }).click();
+  const dialog = page.getByRole("dialog");
+  for (const size of [
+    { width: 1366, height: 650 },
+    { width: 390, height: 844 },
+  ]) {
+    await page.setViewportSize(size);
+    for (const part of [
+      notice(page, "This would not complete now"),
+      notice(page, "Data at risk"),
+      dialog.getByLabel("Start anyway"),
+      dialog.getByRole("button", { name: "Restore", exact: true }),
+    ])
+      await expect(part).toBeInViewport({ ratio: 0.99 });
+  }
+  await look(page, "restore-blocked");
+});
+
+test("a point that has waited for the link has the time of its data", async ({ page }) => {
+  await logIn(page, lab);
+  await open(page, "database");
+  await page.getByRole("button", { name: "Take a point" }).click();
+  await confirm(page, "Take the point");
+  const requested = (field: string) =>
+    lab.run(`kubectl -n dr-metro get pg/database -o jsonpath='{.status.requestedPoint.${field}}'`);
+  await expect.poll(() => requested("phase")).toMatch(/Pending|Taking/);
+  const [name, since] = [await requested("name"), Date.parse(await requested("since"))];
+  // The list shows whole seconds.
+  const thisSecond = () => Math.floor(Date.now() / 1000) * 1000;
+  await expect.poll(thisSecond).toBeGreaterThan(since + 1000);
+  const healed = thisSecond();
+  await lab.fault("link heal");
+  const time = await point(page, name).locator('[data-label="Time"]').innerText();
+  expect(Date.parse(time)).toBeGreaterThanOrEqual(healed);
+  await point(page, name).getByRole("button", { name: "Restore" }).click();
+  await expect(page.getByRole("heading", { name: `Restore database to ${time}` })).toBeVisible();
+  await lab.run("kubectl -n dr-metro wait pg/database --for=condition=Ready --timeout=3m");
+});
+
+test("a drill into a wrong namespace is refused beside its field", async ({ page }) => {
+  await logIn(page, lab);
+  await open(page, "shop");
+  await point(page).getByRole("button", { name: "Drill" }).click();
+  const field = page.getByLabel("Drill namespace for shop");
+  for (const [namespace, problem] of [
+    ["Bad Name", /is not a valid name/],
+    ["shop", /holds the standby/],
+  ] as const) {
+    await field.fill(namespace);
+    await expect(field).toHaveAccessibleDescription(problem);
+    await expect(page.getByRole("button", { name: "Start the drill" })).toBeDisabled();
+  }
+  await look(page, "drill-refused");
 });
 
 test("a viewer sees the points, and can neither test nor restore them", async ({ page }) => {
@@ -64,6 +131,7 @@ test("a test verifies its point", async ({ page }) => {
   await expect(state(page)).toHaveText("Running");
   await open(page, "database");
   await expect(point(page)).toContainText("ago");
+  await expect(row(page, "readiness checks", "Last test")).toContainText("Only a point was tested");
   await point(page).scrollIntoViewIfNeeded();
   await look(page, "points");
   await lab.run("kubectl -n dr-metro delete testfailovers --all");
@@ -92,8 +160,9 @@ test("a restore needs the workload's name, and leaves a point that undoes it", a
     await confirm(page, "Restore", name);
     await expect(page.getByRole("heading", { name: `Restore of ${name}` })).toBeVisible();
     await expect(state(page)).toHaveText("Completed");
-    await open(page, name);
-    await expect(point(page, "BeforeRestore")).toBeVisible();
+    await look(page, `restored-${name}`);
+    await page.getByRole("main").locator('a[href*="?point="]').last().click();
+    await expect(point(page, "BeforeRestore")).toBeInViewport();
   }
 });
 
@@ -102,6 +171,9 @@ test("a copy of a VM needs no typed name", async ({ page }) => {
   await open(page, "database");
   await point(page).getByRole("button", { name: "Restore" }).click();
   await page.getByLabel("VM", { exact: true }).selectOption("database/db01");
+  // The hub would refuse the last one with a copy.
+  for (const option of ["Unplanned", "Force", "Skip the undo point"])
+    await page.getByLabel(option, { exact: true }).check();
   await page.getByLabel("As a copy").check();
   await confirm(page, "Create the copy");
   await expect(state(page)).toHaveText("Completed");

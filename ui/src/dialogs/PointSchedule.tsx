@@ -1,14 +1,15 @@
 // Sets the schedule of recovery points, or takes one now.
 
-import { Alert, Spinner } from "@patternfly/react-core";
+import { Spinner } from "@patternfly/react-core";
 import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
 import { answer, api, queries, type Schema } from "../api/client";
 import { pointParams } from "../api/points";
 import { Field, Tick } from "../parts/Field";
-import { Failure, Sentences } from "../parts/Message";
+import { Failure } from "../parts/Message";
 import { pageOf } from "../subjects";
 import { Dialog, Opener, toOperation } from "./Dialog";
+import { PlanDialog } from "./PlanDialog";
 
 interface Props {
   subject: Schema["Group"] | Schema["Instance"];
@@ -50,49 +51,47 @@ const DURATIONS = {
   keepDaily: "Keep one a day for",
 };
 
+type Durations = Partial<Record<keyof typeof DURATIONS, string>>;
+
 function Schedule({ subject, schedule }: Props) {
-  const [typed, setTyped] = useState<Record<string, string>>(schedule ? {} : { every: "1h", keep: "30d" });
-  const [off, setOff] = useState(false);
-  const given = Object.fromEntries(Object.entries(typed).map(([key, text]) => [key, text.trim() || null]));
-  const request = { params: pointParams(subject.id), body: { ...given, off } };
-  const { data, error, isPending } = useQuery({
-    queryKey: ["point-schedule", request],
-    queryFn: () => answer(api.POST("/points/{kind}/{namespace}/{name}/schedule/plan", request)),
+  const params = pointParams(subject.id);
+  const present = useQuery({
+    queryKey: ["present-schedule", subject.id],
+    queryFn: () => answer(api.GET("/points/{kind}/{namespace}/{name}/schedule", { params })),
+    enabled: !!schedule,
     gcTime: 0,
   });
-  const warnings = data ? [...data.dataAtRisk, ...data.cautions] : [];
+  const [typed, setTyped] = useState<Durations>(schedule ? {} : { every: "1h", keep: "30d" });
+  const [off, setOff] = useState(false);
+  const keys = Object.keys(DURATIONS) as (keyof Durations)[];
+  // Only changes are sent, so that a cron expression stays unless its field is edited.
+  const changed = keys.filter((key) => typed[key]?.trim() && typed[key].trim() !== present.data?.[key]);
+  const given: Durations = off ? {} : Object.fromEntries(changed.map((key) => [key, typed[key]?.trim()]));
+  const request = { params, body: { ...given, off } };
   return (
-    <Dialog
-      isWide
+    <PlanDialog
       title={`Recovery points of ${subject.name}`}
       verb="Save"
-      isReady={!!data}
-      terms={JSON.stringify(request)}
-      confirm={data?.destructive ? subject.name : undefined}
+      name={subject.name}
+      terms={["schedule", subject.id, request.body]}
+      plan={(signal) => answer(api.POST("/points/{kind}/{namespace}/{name}/schedule/plan", { ...request, signal }))}
       submit={() => answer(api.PUT("/points/{kind}/{namespace}/{name}/schedule", request)).then(() => backTo(subject))}
     >
-      {schedule && <Tick label="Turn points off" value={off} onChange={setOff} />}
+      {schedule && <Tick label="Turn points off" name="off" value={off} onChange={setOff} />}
+      {present.isLoading && <Spinner size="md" aria-label="Reading the schedule" />}
+      <Failure error={present.error} />
       {!off &&
-        Object.entries(DURATIONS).map(([key, label]) => (
+        keys.map((key) => (
           <Field
             key={key}
-            label={label}
-            placeholder={schedule ? "Unchanged" : "Default"}
-            value={typed[key] ?? ""}
-            onChange={(text) => setTyped({ ...typed, [key]: text })}
+            label={DURATIONS[key]}
+            name={key}
+            placeholder={present.data?.[key] ?? "Default"}
+            value={typed[key] ?? present.data?.[key] ?? ""}
+            onChange={(text) => setTyped((all) => ({ ...all, [key]: text }))}
           />
         ))}
-      <div className="plan" aria-live="polite" aria-busy={isPending}>
-        {isPending && <Spinner size="md" aria-label="Checking" />}
-        <Failure error={error} />
-        {warnings.length > 0 && (
-          <Alert isInline variant="warning" component="h2" title="Before you continue">
-            <Sentences of={warnings} />
-          </Alert>
-        )}
-        {data && <Sentences of={data.steps} />}
-      </div>
-    </Dialog>
+    </PlanDialog>
   );
 }
 
@@ -108,7 +107,13 @@ function Take({ subject }: Pick<Props, "subject">) {
     <Dialog title={`Take a recovery point of ${subject.name}`} verb="Take the point" submit={submit}>
       <p>Production keeps running. Wait until the point is listed before you rely on it.</p>
       {isGroup && (
-        <Field label="Keep it for" help="By default, the group's retention, or 7d." value={keep} onChange={setKeep} />
+        <Field
+          label="Keep it for"
+          name="keep"
+          help="By default, the group's retention, or 7d."
+          value={keep}
+          onChange={setKeep}
+        />
       )}
     </Dialog>
   );

@@ -1,10 +1,8 @@
 // Makes a recovery point production, or creates VMs from it.
 
 import { useState } from "react";
-import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
 import { pointParams } from "../api/points";
-import { ofPoint } from "../obstacles";
 import { Field, Select, Tick } from "../parts/Field";
 import { nameOf, namespaceOf } from "../subjects";
 import { moment, pointTime } from "../units";
@@ -22,12 +20,11 @@ interface Props {
 const isGroup = (id: string) => id.startsWith("protectiongroups/");
 
 export function RestoreButton(props: Props) {
-  const [{ id, subject, point }, board] = [props, useBoard()];
+  const { id, point } = props;
   return (
     <Opener
       isSmall
       needs={[isGroup(id) ? "failOver" : "operate", namespaceOf(id)]}
-      unavailable={subject && ofPoint(board, subject, point)}
       dialog={<Restore {...props} />}
       aria-label={`Restore: ${point.name}`}
     >
@@ -41,6 +38,8 @@ const GROUP_HELP = {
   skip: "The replaced disks are deleted, so the restore cannot be undone.",
 };
 
+const NO_OPTIONS = { unplanned: false, force: false, skipUndoPoint: false, stay: false };
+
 const STAY_HELP = "Do not fail back to the site that it ran on.";
 
 const INSTANCE_HELP = {
@@ -49,10 +48,7 @@ const INSTANCE_HELP = {
 };
 
 function Restore({ id, subject, point, formerVms }: Props) {
-  const [unplanned, setUnplanned] = useState(false);
-  const [force, setForce] = useState(false);
-  const [skipUndoPoint, setSkipUndoPoint] = useState(false);
-  const [stay, setStay] = useState(false);
+  const [options, setOptions] = useState(NO_OPTIONS);
   const [vm, setVm] = useState("");
   // An emptied name must not turn a copy into a restore of production, so only null means that there is no copy.
   const [copy, setCopy] = useState<string | null>(null);
@@ -61,7 +57,16 @@ function Restore({ id, subject, point, formerVms }: Props) {
   const vms = [...new Set([...members, ...formerVms])].map((name): [string, string] => [name, name]);
   const help = isGroup(id) ? GROUP_HELP : INSTANCE_HELP;
   const params = pointParams(id);
-  const options = { unplanned, force, skipUndoPoint, stay };
+  const option = (name: keyof typeof NO_OPTIONS) => ({
+    name,
+    value: options[name],
+    onChange: (ticked: boolean) => setOptions((all) => ({ ...all, [name]: ticked })),
+  });
+  // A copy has none of the options, and what is hidden must not be sent.
+  const asCopy = (ticked: boolean) => {
+    setOptions(NO_OPTIONS);
+    setCopy(ticked ? `${nameOf(vm || id)}-copy` : null);
+  };
   const body = { point: point.name, ...options, vms: vm ? [vm] : [], copy, createOnly: false };
   const submit = (plan?: Schema["Plan"]) => {
     const request = {
@@ -78,28 +83,28 @@ function Restore({ id, subject, point, formerVms }: Props) {
       terms={[id, body]}
       plan={(signal) => answer(api.POST("/points/{kind}/{namespace}/{name}/plan", { params, body, signal }))}
       submit={submit}
-      after={isGroup(id) && <Field label="Reason" help="Optional." value={reason} onChange={setReason} />}
+      after={isGroup(id) && <Field label="Reason" name="reason" help="Optional." value={reason} onChange={setReason} />}
     >
       {isGroup(id) && (
         <>
-          <Select label="VM" value={vm} onChange={setVm} options={[["", "The whole group"], ...vms]} />
+          <Select label="VM" name="vms" value={vm} onChange={setVm} options={[["", "The whole group"], ...vms]} />
           <Tick
             label="As a copy"
             help="Creates a copy of one VM. Production keeps running."
             value={copy !== null}
-            onChange={(ticked) => setCopy(ticked ? `${nameOf(vm || id)}-copy` : null)}
+            onChange={asCopy}
           />
         </>
       )}
       {copy === null ? (
         <>
-          <Tick label="Unplanned" help={`Needs only ${point.site}.`} value={unplanned} onChange={setUnplanned} />
-          <Tick label="Force" help={help.force} value={force} onChange={setForce} />
-          <Tick label="Skip the undo point" help={help.skip} value={skipUndoPoint} onChange={setSkipUndoPoint} />
-          <Tick label={`Stay on ${point.site}`} help={STAY_HELP} value={stay} onChange={setStay} />
+          <Tick label="Unplanned" help={`Needs only ${point.site}.`} {...option("unplanned")} />
+          <Tick label="Force" help={help.force} {...option("force")} />
+          <Tick label="Skip the undo point" help={help.skip} {...option("skipUndoPoint")} />
+          <Tick label={`Stay on ${point.site}`} help={STAY_HELP} {...option("stay")} />
         </>
       ) : (
-        <Field label="Name of the copy" help="A name, or namespace/name." value={copy} onChange={setCopy} />
+        <Field label="Name of the copy" name="copy" help="A name, or namespace/name." value={copy} onChange={setCopy} />
       )}
     </PlanDialog>
   );

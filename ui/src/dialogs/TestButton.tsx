@@ -1,12 +1,11 @@
 // Test failovers and drills.
 
 import { useState } from "react";
-import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
-import { ofPoint, ofTest } from "../obstacles";
 import { Field, Select, Tick } from "../parts/Field";
 import { duration, moment, pointTime } from "../units";
-import { Dialog, Opener, toOperation } from "./Dialog";
+import { Opener, toOperation } from "./Dialog";
+import { PlanDialog } from "./PlanDialog";
 
 interface Props {
   subject: Schema["Group"] | Schema["Instance"] | Schema["Application"];
@@ -18,7 +17,6 @@ interface Props {
 const asOf = (point?: Schema["Point"]) => (point ? ` as of ${moment(pointTime(point))}` : "");
 
 export function TestButton({ subject, point, isSmall }: Props) {
-  const board = useBoard();
   const [verb, right, dialog] =
     "members" in subject
       ? (["Test failover", "test", <TestFailover key="test" group={subject} point={point} />] as const)
@@ -29,7 +27,6 @@ export function TestButton({ subject, point, isSmall }: Props) {
     <Opener
       isSmall={isSmall}
       needs={[right, subject.namespace]}
-      unavailable={point ? ofPoint(board, subject, point) : ofTest(board, subject)}
       dialog={dialog}
       aria-label={`${verb}: ${(point ?? subject).name}`}
     >
@@ -38,112 +35,98 @@ export function TestButton({ subject, point, isSmall }: Props) {
   );
 }
 
-function Lifetime({ value, onChange }: { value: string; onChange: (seconds: string) => void }) {
-  return (
+function useLifetime() {
+  const [seconds, setSeconds] = useState("3600");
+  const control = (
     <Select
       label="Clean up automatically after"
-      value={value}
-      onChange={onChange}
-      options={[900, 3600, 14_400, 86_400].map((seconds) => [String(seconds), duration(seconds)])}
+      name="ttlSeconds"
+      value={seconds}
+      onChange={setSeconds}
+      options={[900, 3600, 14_400, 86_400].map((option) => [String(option), duration(option)])}
     />
   );
+  return [Number(seconds), control] as const;
+}
+
+function useIsolation(label: string) {
+  const [isolated, setIsolated] = useState(true);
+  const control = <Tick label={label} name="networkIsolation" value={isolated} onChange={setIsolated} />;
+  return [isolated ? undefined : "None", control] as const;
 }
 
 function TestFailover({ group, point }: { group: Schema["Group"]; point?: Schema["Point"] }) {
-  const [ttl, setTtl] = useState("3600");
-  const [isolated, setIsolated] = useState(true);
+  const [ttlSeconds, lifetime] = useLifetime();
+  const [networkIsolation, isolation] = useIsolation("Isolate the test VMs from the network");
   const request = {
     params: { path: { zone: group.zone, group: group.name } },
-    body: { ttlSeconds: Number(ttl), networkIsolation: isolated ? undefined : "None", point: point?.name },
-  } as const;
+    body: { ttlSeconds, networkIsolation, point: point?.name },
+  };
   return (
-    <Dialog
+    <PlanDialog
       title={`Test failover of ${group.name}${asOf(point)}`}
       verb="Start the test"
-      confirm={isolated ? undefined : group.name}
+      name={group.name}
+      terms={["test", group.id, request.body]}
+      plan={(signal) => answer(api.POST("/zones/{zone}/groups/{group}/test-plan", { ...request, signal }))}
       submit={() => answer(api.POST("/zones/{zone}/groups/{group}/test-failover", request)).then(toOperation)}
     >
-      <p>
-        Test VMs for the group's {group.contents} start from snapshots on {point?.site ?? group.standbyCluster}, in a
-        separate namespace. Production keeps running.
-      </p>
-      <Lifetime value={ttl} onChange={setTtl} />
-      <Tick
-        label="Isolate the test VMs from the network"
-        help="Without isolation they can reach production, with the identities of the original VMs."
-        value={isolated}
-        onChange={setIsolated}
-      />
-    </Dialog>
+      {lifetime}
+      {isolation}
+    </PlanDialog>
   );
 }
 
 function ApplicationTest({ application }: { application: Schema["Application"] }) {
-  const [ttl, setTtl] = useState("3600");
-  const [isolated, setIsolated] = useState(true);
+  const [ttlSeconds, lifetime] = useLifetime();
+  const [networkIsolation, isolation] = useIsolation("Isolate the copy from the network");
   const request = {
     params: { path: { namespace: application.namespace, name: application.name } },
-    body: { ttlSeconds: Number(ttl), networkIsolation: isolated ? undefined : "None" },
-  } as const;
+    body: { ttlSeconds, networkIsolation },
+  };
   return (
-    <Dialog
+    <PlanDialog
       title={`Test failover of ${application.name}`}
       verb="Start the test"
-      confirm={isolated ? undefined : application.name}
+      name={application.name}
+      terms={["test", application.id, request.body]}
+      plan={(signal) => answer(api.POST("/ramen/applications/{namespace}/{name}/test-plan", { ...request, signal }))}
       submit={() => answer(api.POST("/ramen/applications/{namespace}/{name}/tests", request)).then(toOperation)}
     >
-      <p>A copy starts from snapshots on {application.standbyCluster}, in new namespaces. Production keeps running.</p>
-      <p>VolSync must replicate every PVC. Without captured resources, only the volumes are tested.</p>
-      <Lifetime value={ttl} onChange={setTtl} />
-      <Tick
-        label="Isolate the copy from the network"
-        help="Without isolation it can reach production, with the application's Secrets."
-        value={isolated}
-        onChange={setIsolated}
-      />
-    </Dialog>
+      {lifetime}
+      {isolation}
+    </PlanDialog>
   );
 }
 
 function Drill({ instance, point }: { instance: Schema["Instance"]; point?: Schema["Point"] }) {
-  const [namespaceMapping, setMapping] = useState(
-    Object.fromEntries(instance.namespaces.map((name) => [name, `${name}-drill`])),
-  );
-  const site = point?.site ?? instance.standbyCluster;
-  const backups = point ? "point's" : "latest";
-  const [isolated, setIsolated] = useState(true);
+  const [typed, setTyped] = useState<Record<string, string>>({});
+  const [networkIsolation, isolation] = useIsolation("Isolate the copy from the network");
+  const namespaceMapping = Object.fromEntries(Object.entries(typed).filter(([, to]) => to !== ""));
+  const request = {
+    params: { path: { namespace: instance.namespace, name: instance.name } },
+    body: { namespaceMapping, networkIsolation, point: point?.name },
+  };
   return (
-    <Dialog
+    <PlanDialog
       title={`Drill of ${instance.name}${asOf(point)}`}
       verb="Start the drill"
-      confirm={isolated ? undefined : instance.name}
-      submit={() =>
-        answer(
-          api.POST("/testudo/instances/{namespace}/{name}/drills", {
-            params: { path: instance },
-            body: { namespaceMapping, networkIsolation: isolated ? undefined : "None", point: point?.name },
-          }),
-        ).then(toOperation)
-      }
+      name={instance.name}
+      terms={["test", instance.id, request.body]}
+      plan={(signal) => answer(api.POST("/testudo/instances/{namespace}/{name}/test-plan", { ...request, signal }))}
+      submit={() => answer(api.POST("/testudo/instances/{namespace}/{name}/drills", request)).then(toOperation)}
     >
-      <p>
-        The {backups} backups are restored into new namespaces on {site} and started there. The drill runs until you
-        clean it up.
-      </p>
-      {Object.entries(namespaceMapping).map(([from, to]) => (
+      {instance.namespaces.map((from) => (
         <Field
           key={from}
           label={`Drill namespace for ${from}`}
-          value={to}
-          onChange={(name) => setMapping({ ...namespaceMapping, [from]: name })}
+          name={`namespaceMapping.${from}`}
+          placeholder={`${from}-drill`}
+          value={typed[from] ?? ""}
+          onChange={(to) => setTyped((all) => ({ ...all, [from]: to }))}
         />
       ))}
-      <Tick
-        label="Isolate the copy from the network"
-        help="The cluster must enforce NetworkPolicies. Without isolation the copy can reach production, with the application's Secrets."
-        value={isolated}
-        onChange={setIsolated}
-      />
-    </Dialog>
+      {isolation}
+    </PlanDialog>
   );
 }

@@ -12,7 +12,7 @@ import { State } from "../parts/Verdict";
 import { ENGINES } from "../subjects";
 import { Named } from "../tables/Subjects";
 import { count, duration, moment } from "../units";
-import { TILES } from "./Overview";
+import { atLeast, TILES, useUnprotected } from "./Overview";
 
 const PERIODS = [7, 30, 90, 365].map((days): [string, string] => [`${days}d`, `The last ${days} days`]);
 const FORMATS = ["html", "csv", "json"];
@@ -54,11 +54,15 @@ function Report({ of: report }: { of: Schema["PeriodReport"] }) {
   const { summary } = report;
   const share = (part: number) => `${part} of ${summary.workloads}`;
   const judged = report.workloads.filter((row) => row.measured.violations !== null);
+  const unprotected = useUnprotected();
+  const isPartial = report.unreadClusters.length > 0;
+  // As on the overview, the VMs that nothing protects count too.
   const tiles = Object.entries(TILES).map(([category, [label, tone]]) => {
-    const workloads = summary[category as Schema["Category"]];
+    const isOpen = category === "notProtected";
+    const total = summary[category as Schema["Category"]] + (isOpen ? unprotected.vms.length : 0);
     return (
-      <div key={category} className={workloads ? `tile ${tone}` : "tile"}>
-        <strong>{workloads}</strong> {label}
+      <div key={category} className={total ? `tile ${tone}` : "tile"}>
+        <strong>{atLeast(total, isOpen && unprotected.unknown.length > 0)}</strong> {label}
       </div>
     );
   });
@@ -76,8 +80,8 @@ function Report({ of: report }: { of: Schema["PeriodReport"] }) {
         <div className="tiles">{tiles}</div>
         <Facts
           of={{
-            "Unprotected VMs": summary.unprotectedVms,
-            "Unprotected namespaces": summary.unprotectedNamespaces,
+            "Unprotected VMs": atLeast(summary.unprotectedVms, isPartial),
+            "Unprotected namespaces": atLeast(summary.unprotectedNamespaces, isPartial),
             "Tested in the period": share(summary.tested),
             "Over the RPO target": `${summary.overRpoTarget} of ${judged.length}`,
             "Without points": share(summary.withoutPoints),
@@ -134,6 +138,14 @@ function Report({ of: report }: { of: Schema["PeriodReport"] }) {
 
 const measured = (seconds: number | null) => (seconds === null ? "Not measured" : duration(seconds));
 
+function testResult(test: Schema["ReportTest"]) {
+  if (test.pointOnly) return "Only a point was tested";
+  if (!test.passed) return "Failed";
+  if (test.poweredOn) return "Powered on";
+  if (test.volumesOnly) return "Passed, volumes only";
+  return test.changes.length > 0 ? "Passed, changed since" : "Passed";
+}
+
 function Workloads({ of }: { of: Schema["ReportWorkload"][] }) {
   return (
     <Listing
@@ -172,8 +184,7 @@ function Workloads({ of }: { of: Schema["ReportWorkload"][] }) {
         "Last test": ({ lastTest: test }) =>
           test ? (
             <>
-              {test.poweredOn ? "Powered on" : test.passed ? "Passed" : "Failed"}
-              {test.volumesOnly ? ", volumes only" : !test.poweredOn && test.changes.length > 0 && ", changed since"}
+              {testResult(test)}
               <div className="subtle unbroken">{moment(test.time)}</div>
             </>
           ) : (

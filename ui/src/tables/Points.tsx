@@ -1,5 +1,7 @@
 // The recovery points of a workload.
 
+import { Alert } from "@patternfly/react-core";
+import { Link, useSearchParams } from "react-router";
 import type { Schema } from "../api/client";
 import { useDeletedGroups, usePoints } from "../api/points";
 import { PointActions } from "../dialogs/PointSchedule";
@@ -9,6 +11,7 @@ import { byName, Listing } from "../parts/Listing";
 import { Failure, Sentences } from "../parts/Message";
 import { Section } from "../parts/Screen";
 import { Ago } from "../parts/Time";
+import { pageOf } from "../subjects";
 import { moment, pointTime } from "../units";
 
 export function Points({ of }: { of: Schema["Group"] | Schema["Instance"] | Schema["Application"] }) {
@@ -34,10 +37,16 @@ interface Props {
 
 function PointSection({ title, id, subject }: Props & { title: string }) {
   const { data, error } = usePoints(id);
-  const messages = data ? [data.schedule, ...data.warnings, data.message].filter((text) => text !== null) : [];
+  const notes = data ? [data.schedule, ...data.warnings, data.stopped ? null : data.message] : [];
+  const messages = notes.filter((text) => text !== null);
   return (
     <Section title={title}>
       {!data && <Failure error={error} />}
+      {data?.stopped && data.message && (
+        <Alert isInline variant="warning" component="h3" title="Recovery points have stopped">
+          <Sentences of={[data.message]} />
+        </Alert>
+      )}
       {messages.length > 0 && <Sentences of={messages} />}
       {data && subject && <PointActions subject={subject} schedule={data.schedule} />}
       {data && data.points.length > 0 && <PointList id={id} subject={subject} found={data} />}
@@ -50,11 +59,13 @@ function PointList({ id, subject, found }: Props & { found: Schema["RecoveryPoin
   const notes = (point: Schema["Point"]) => (
     <Sentences of={found.notes.filter((note) => note.points.includes(point.name)).map((note) => note.message)} />
   );
-  return (
+  const [query] = useSearchParams();
+  const linked = found.points.find((point) => point.name === query.get("point"));
+  const list = (
     <Listing
       of="recovery points"
       perPage={10}
-      rows={found.points}
+      rows={linked ? [linked] : found.points}
       id={byName}
       text={(point) => [moment(pointTime(point)), reason(point)]}
       columns={{
@@ -73,5 +84,27 @@ function PointList({ id, subject, found }: Props & { found: Schema["RecoveryPoin
         ),
       }}
     />
+  );
+  if (!linked) return list;
+  return (
+    <div ref={reveal}>
+      {list}
+      <Link to={{ search: "" }}>Show all points</Link>
+    </div>
+  );
+}
+
+const reveal = (element: HTMLElement | null) => void element?.scrollIntoView({ block: "center" });
+
+/** Links to a point of a workload, for as long as that lists it. */
+export function PointLink({ of: id, name }: { of: string; name: string }) {
+  const { data } = usePoints(id);
+  const point = data?.points.find((listed) => listed.name === name);
+  if (!point) return data ? `${name} (not listed)` : name;
+  return (
+    <>
+      <Link to={{ pathname: pageOf(id), search: `?point=${name}` }}>{name}</Link>
+      <div className="subtle">{moment(pointTime(point))}</div>
+    </>
   );
 }

@@ -60,7 +60,7 @@ function ofReplica(board: Board, of: Checked): Check {
 
 function ofTest(of: Checked): Check {
   const [check, test] = [{ name: "Last test", ...testState(of) }, of.lastTest];
-  if (test && !test.passed)
+  if (test && !test.passed && !test.pointOnly)
     return { ...check, message: "The last test did not pass.", fix: ["Open the test", pageOfOperation(test.id)] };
   if (test?.volumesOnly) {
     const message = "The test started no workload. A completed relocation verifies the application.";
