@@ -1,6 +1,7 @@
 //! Answers the questions of a proposal, and sends its writes, for the CLI and the console alike.
 
-use farshore_common::object;
+use farshore_common::problem::split_command;
+use farshore_common::{object, words};
 use farshore_runtime::rejection::{Rejection, classify};
 use farshore_workloads::board::operations::with_requester;
 use farshore_workloads::board::{Board, HubObjects};
@@ -110,10 +111,14 @@ pub fn blocker(error: &kube::Error) -> Blocker {
         }
     };
     // Other messages may begin with a name, which keeps its case.
-    let message = match message.strip_prefix("the ") {
-        Some(rest) => format!("The {rest}."),
-        None => message + ".",
+    let mut message = match message.strip_prefix("the ") {
+        Some(rest) => format!("The {rest}"),
+        None => message,
     };
+    // A full stop would become a part of the command.
+    if split_command(&message).1.is_none() {
+        message.push('.');
+    }
     Blocker::new(kind, message)
 }
 
@@ -222,8 +227,7 @@ impl Sender<'_> {
             Write::Delete(_) => {
                 let only = json!({ "uid": object["metadata"]["uid"] });
                 rest::found(rest::delete(self.hub, &rest::path_of(&object), Some(only)).await)?;
-                object["metadata"]["deletionTimestamp"] =
-                    json!(farshore_common::words::moment(self.now));
+                object["metadata"]["deletionTimestamp"] = json!(words::moment(self.now));
                 Effect::Deleted
             }
         };

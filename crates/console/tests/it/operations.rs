@@ -12,13 +12,13 @@ const OPERATOR: &str = "farshore-console-operator";
 const KEY: &str = "-----BEGIN PRIVATE KEY-----\nMC4CAQAwBQYDK2VwBCIEINTuctv5E1hK1bbY8fdp+K06/nwoy/HU++CXqI9EdVhC\n-----END PRIVATE KEY-----";
 
 #[tokio::test(start_paused = true)]
-async fn a_failover_is_named_after_its_group_and_moment_and_listed_by_state_and_type() {
+async fn a_failover_is_named_after_its_group_and_target_and_listed_by_state_and_type() {
     let setting = Setting::new().await;
     let olga = setting.user("olga", OPERATOR).await;
     let made = setting.ask(&olga, "POST", FAILOVER, planned()).await;
     let name = made.json["name"].as_str().unwrap();
     assert!(
-        made.code == 201 && name.starts_with("shop-planned-20"),
+        made.code == 201 && name.starts_with("shop-to-west-"),
         "{}",
         made.text
     );
@@ -268,7 +268,7 @@ async fn a_ramen_group_is_asked_as_a_whole_or_not_at_all() {
         .await;
     let metro = setting
         .ask(
-            &half,
+            &setting.user("vera", "farshore-console-viewer").await,
             "POST",
             "/api/v1/ramen/applications/one/app/plan",
             json!({"action": "Failover", "targetCluster": "west"}),

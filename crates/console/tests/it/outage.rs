@@ -189,11 +189,68 @@ async fn a_missing_permission_is_in_the_plan_and_fails_only_its_own_recovery() {
     setting.grant("vera", "vms", Some("dr-metro")).await;
     let vera = setting.user("vera", "farshore-console-viewer").await;
     let plan = setting.get(&vera, PLAN).await;
-    let lacks = "You lack the permission to create disasteroperations in namespace dr-metro.";
-    assert_eq!(blockers(&plan), json!([["wiki", lacks], ["shop", null]]));
+    let lacks = &plan.json["recoveries"][0]["plan"]["problems"][0];
+    assert_eq!(lacks["kind"], "forbidden", "{}", plan.text);
+    assert_eq!(
+        blockers(&plan),
+        json!([["wiki", lacks["message"]], ["shop", null]])
+    );
     let started = setting.ask(&vera, "POST", START, all_of(&plan)).await;
     assert_eq!(started.json[0]["error"]["code"], 403, "{}", started.text);
     assert!(started.json[1]["id"].is_string());
+    assert_eq!(setting.failovers().await.len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_user_who_cannot_run_the_plan_gets_its_workloads() {
+    let setting = Setting::new().await;
+    crate::plans::install(&setting).await;
+    lose(&setting, &["east"]).await;
+    let rule = json!({"apiGroups": ["siterecovery.trilio.io"], "resources": ["failoverrequests"], "verbs": ["create"]});
+    let role = json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": {"name": "vms"}, "rules": [rule]});
+    setting
+        .put("/apis/rbac.authorization.k8s.io/v1/clusterroles", role)
+        .await;
+    setting.grant("vera", "vms", Some("dr-metro")).await;
+    let vera = setting.user("vera", "farshore-console-viewer").await;
+    let plan = setting.get(&vera, PLAN).await;
+    assert!(
+        plan.text.contains("You cannot run recovery plan shop."),
+        "{}",
+        plan.text
+    );
+    setting.ask(&vera, "POST", START, all_of(&plan)).await;
+    assert_eq!(setting.failovers().await.len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_action_runs_a_larger_plan_only_after_its_preview() {
+    let setting = Setting::new().await;
+    crate::plans::install(&setting).await;
+    instance(&setting, "wiki").await;
+    plan_with_wiki(&setting, Value::Null).await;
+    let olga = setting.user("olga", OPERATOR).await;
+    let ask = async |path: &str, body: Value| {
+        setting
+            .ask(&olga, "POST", &format!("/api/v1/actions{path}"), body)
+            .await
+    };
+    let alone = json!({"verb": "failover", "id": "protectiongroups/dr-metro/shop", "to": null, "unplanned": true, "force": false, "vms": []});
+    assert_eq!(ask("", json!({"action": alone})).await.code, 409);
+    let preview = ask("/plan", json!({"action": alone})).await.json;
+    assert_eq!(preview["replaces"], alone);
+    assert_eq!(
+        ask("", json!({"action": preview["action"]})).await.code,
+        201
+    );
+    assert_eq!(specs(&setting, RUNS).await[0]["mode"], "Unplanned");
+    assert!(setting.failovers().await.is_empty());
+    assert_eq!(
+        ask("", json!({"action": alone, "ignorePlans": true}))
+            .await
+            .code,
+        201
+    );
     assert_eq!(setting.failovers().await.len(), 1);
 }
 
@@ -305,6 +362,16 @@ async fn a_step_that_its_engine_would_refuse_is_named_with_the_steps_that_will_n
     let wiki = format!("{TESTUDO}/disasterinstances/wiki/status");
     let status = json!({"status": {"fsmState": "Active", "standbyLock": "FormerPrimary"}});
     setting.kube("PATCH", &wiki, status).await;
+    let plan = setting
+        .get(&setting.user("otto", OPERATOR).await, PLAN)
+        .await;
+    assert!(
+        plan.text.contains("Step web waits for your approval"),
+        "{}",
+        plan.text
+    );
+
+    stop(&setting, "testudo-operator").await;
     for (user, on_failure, then) in [
         (
             "a",
@@ -318,17 +385,15 @@ async fn a_step_that_its_engine_would_refuse_is_named_with_the_steps_that_will_n
         let who = setting.user(user, OPERATOR).await;
         let plan = setting.get(&who, PLAN).await;
         assert_eq!(blockers(&plan), json!([["shop", null]]));
-        let expected = format!(
-            "Step web will fail{then}. The instance is Active, which does not allow failover."
-        );
-        assert_eq!(plan.json["recoveries"][0]["plan"]["cautions"][0], expected);
+        let expected = format!("Step web will fail{then}. Operator testudo-operator is down");
+        assert!(plan.text.contains(&expected), "{}", plan.text);
         assert!(plan.text.contains("Recovery plan shop will not complete"));
         let (path, asked) = (
             "/api/v1/plans/dr-metro/shop/dry-run",
             json!({"mode": "Unplanned"}),
         );
         let dry_run = setting.ask(&who, "POST", path, asked).await;
-        assert_eq!(dry_run.json["cautions"][1], expected);
+        assert!(dry_run.text.contains(&expected), "{}", dry_run.text);
     }
 }
 

@@ -164,7 +164,7 @@ async fn a_plan_lists_its_worst_check_first_and_only_runs_that_would_move_someth
         ),
         (
             json!({"targetCluster": "east", "checks": [], "conditions": [reasoned("Ready", "True", "ChecksPassed")]}),
-            "Ready",
+            "Failed over",
             "",
             "Failback east, Unplanned east, Test east",
         ),
@@ -274,9 +274,12 @@ async fn a_run_starts_only_for_the_generation_of_its_dry_run() {
     let made = start(&olga, 1).await.json;
     let runs = setting.kube("GET", RUNS, Value::Null).await["items"].take();
     assert_eq!(runs.as_array().unwrap().len(), 1);
+    let plan = setting
+        .kube("GET", &format!("{PLANS}/shop"), Value::Null)
+        .await;
     assert_eq!(
         runs[0]["spec"],
-        json!({"planRef": {"name": "shop"}, "mode": "Unplanned", "targetCluster": "west", "planGeneration": 1, "reason": "Flood"})
+        json!({"planRef": {"name": "shop"}, "planUid": plan["metadata"]["uid"], "mode": "Unplanned", "targetCluster": "west", "planGeneration": 1, "reason": "Flood"})
     );
     let listed = setting.get(&olga, "/api/v1/runs").await.json;
     assert_eq!(listed[0]["id"], made["id"]);

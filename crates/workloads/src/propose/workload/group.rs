@@ -197,9 +197,10 @@ pub(super) fn propose(cx: &Context, asked: &Failover, target: &str) -> Proposal 
     }
     for other in history(cx.objects, &asked.id) {
         if !Request::has_ended(other) {
-            let (name, type_) = (cx.reference(&id_of(other)), other.spec.failover_type);
+            let (name, namespace) = (other.name_any(), &group.subject.namespace);
             proposal.warnings.push(format!(
-                "{name} ({type_}) is unfinished and runs first. If it was a mistake, abort it."
+                "FailoverRequest {namespace}/{name} ({}) is unfinished and runs first. If it was a mistake, abort it. Run: kubectl dr abort -n {namespace} {name}",
+                other.spec.failover_type
             ));
         }
     }

@@ -4,6 +4,7 @@
 
 mod engine;
 mod installed;
+mod one_answer;
 mod upgrade {
     mod interfaces;
     mod reasons;

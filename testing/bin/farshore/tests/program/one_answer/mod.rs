@@ -1,0 +1,99 @@
+//! For each intent and engine, the CLI, the console and a plan write the same spec, and report the same result.
+//!
+//! The hub has no operators. A case gives the request the status that its operator would.
+
+mod failovers;
+mod hub;
+
+use serde_json::Value;
+
+use hub::Hub;
+
+/// One intent for one engine.
+struct Case {
+    name: &'static str,
+    /// What the hub has before.
+    objects: Vec<Value>,
+    /// The words after `kubectl dr`.
+    command: &'static str,
+    /// The path after `/api/v1`, and the body of its POST.
+    request: (&'static str, Value),
+    /// The step of a plan, and the spec of its run. None if no plan has this intent.
+    plan: Option<(Value, Value)>,
+    /// The kind that is written.
+    kind: &'static str,
+    /// Fields that the written spec must have.
+    spec: Value,
+    /// Statuses with which the request ends, each with whether that is a failure.
+    ends: Vec<(Value, bool)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Tool {
+    Cli,
+    Console,
+    Plan,
+}
+
+async fn check(cases: Vec<Case>) {
+    let mut hub = Hub::new().await;
+    for case in cases {
+        let mut specs = Vec::new();
+        for tool in [Tool::Cli, Tool::Console, Tool::Plan] {
+            if tool == Tool::Plan && case.plan.is_none() {
+                continue;
+            }
+            let ends = Vec::from_iter(case.ends.iter().map(Some));
+            for end in if ends.is_empty() { vec![None] } else { ends } {
+                let mut written = request(&mut hub, &case, tool).await;
+                if let Some((status, is_failure)) = end {
+                    hub.set_status(&written, status).await;
+                    let has_failed = match tool {
+                        Tool::Cli => hub.cli_reports_failure(&written).await,
+                        Tool::Console => hub.console_reports_failure(&written).await,
+                        Tool::Plan => hub.advance_run().await,
+                    };
+                    assert_eq!(has_failed, *is_failure, "{}: {tool:?}: {status}", case.name);
+                }
+                // A plan names its run as the reason.
+                written["spec"].as_object_mut().unwrap().remove("reason");
+                specs.push((tool, written["spec"].take()));
+            }
+        }
+        for (tool, spec) in &specs {
+            assert_eq!(*spec, specs[0].1, "{}: {tool:?} and the CLI", case.name);
+        }
+        for (field, value) in case.spec.as_object().unwrap() {
+            assert_eq!(specs[0].1[field], *value, "{}: spec.{field}", case.name);
+        }
+    }
+}
+
+/// Returns the one object that the tool has written. The console is asked twice, as by a double click.
+async fn request(hub: &mut Hub, case: &Case, tool: Tool) -> Value {
+    hub.reset(&case.objects).await;
+    let before = hub.list(case.kind).await;
+    match (tool, &case.plan) {
+        (Tool::Plan, Some((step, run))) => hub.start_run(step, run).await,
+        (Tool::Console, _) => {
+            let (path, body) = &case.request;
+            let first = hub.console("POST", path, body).await;
+            assert_eq!(
+                hub.console("POST", path, body).await,
+                first,
+                "{}",
+                case.name
+            );
+        }
+        _ => hub.cli(case.command).await.expect(case.name),
+    }
+    let mut written = hub.list(case.kind).await;
+    written.retain(|object| !before.contains(object));
+    assert_eq!(written.len(), 1, "{}: {tool:?}: {written:?}", case.name);
+    written.remove(0)
+}
+
+#[tokio::test]
+async fn all_tools_agree_on_failovers() {
+    check(failovers::cases()).await;
+}
