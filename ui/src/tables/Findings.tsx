@@ -23,11 +23,9 @@ function Subject({ finding }: { finding: Schema["Finding"] }) {
   );
 }
 
-/** Nothing while all is well. `of` and `conditions` narrow the list. */
-export function Findings({ of, conditions }: { of?: string | null; conditions?: string[] }) {
-  const findings = useBoard().findings.filter(
-    (finding) => (!of || concerns(finding, of)) && (!conditions || conditions.includes(finding.condition)),
-  );
+/** Nothing while all is well. `of` narrows the list. */
+export function Findings({ of }: { of?: string | null }) {
+  const findings = useBoard().findings.filter((finding) => !of || concerns(finding, of));
   return (
     findings.length > 0 && (
       <Section title="Current problems">
