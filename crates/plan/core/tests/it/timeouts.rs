@@ -55,7 +55,6 @@ fn only_a_default_timeout_counts_from_the_last_progress() {
             let mut world = World::new([step("it", &[], workload)]);
             world.start(mode);
             // The spec of a test spells its default out.
-            let limit = world.only(kind)["spec"][field].clone();
             assert_eq!(limit.is_null() || limit == 3600, seconds == 900, "{kind}");
             copy(&mut world, kind, 4);
             assert_eq!(world.task(task).state, expected, "{}", world.record());
