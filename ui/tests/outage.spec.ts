@@ -217,7 +217,9 @@ test("nothing that needs the lost site is offered", async ({ page }) => {
   for (const name of ["Fail back: mail", "Reprotect: shop", "Relocate: app-1"])
     await isUnavailable(page, name, "Cluster east is unreachable.");
   await page.getByRole("link", { name: "mail", exact: true }).click();
-  await isUnavailable(page, "Test failover: mail", "Cluster east is unreachable.");
+  await page.getByRole("button", { name: "Test failover: mail" }).click();
+  await expect(notice(page, "This would not complete now")).toContainText("Cluster east is unreachable");
+  await page.keyboard.press("Escape");
   await expect(page.getByRole("main")).toContainText("It was tested on west, which is now the primary.");
   await hasFixes(page, "Cluster east");
   await expect(row(page, "readiness checks", "It is on cluster east")).toContainText("ReplicaUnknown");

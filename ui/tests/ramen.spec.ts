@@ -26,7 +26,6 @@ test("the page says who waits for whom, and asks the rest of the group", async (
   await page.getByRole("link", { name: "app-1", exact: true }).click();
   await hasFixes(page, "Last test");
   await page.getByRole("button", { name: "Test failover: app-1" }).click();
-  await page.getByRole("button", { name: "Start the test" }).click();
   await expect(page.getByRole("dialog")).toContainText("The storage replicates PVC");
   await page.keyboard.press("Escape");
   await go(page, "Groups and applications");

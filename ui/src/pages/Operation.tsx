@@ -13,6 +13,7 @@ import { Conditions, Facts, Screen, Section } from "../parts/Screen";
 import { Verdict } from "../parts/Verdict";
 import { nameOf, rank } from "../subjects";
 import { Took } from "../tables/OperationList";
+import { PointLink } from "../tables/Points";
 import { Named } from "../tables/Subjects";
 import { duration, moment } from "../units";
 
@@ -63,6 +64,8 @@ export function OperationPage() {
               Started: data.startTime && moment(data.startTime),
               Duration: <Took of={data} />,
               ...Object.fromEntries(data.facts.map((fact) => [fact.name, fact.value])),
+              ...(data.point && { "Recovery point": <PointLink of={data.subject} name={data.point} /> }),
+              ...(data.undoPoint && { "Undo point": <PointLink of={data.subject} name={data.undoPoint} /> }),
             }}
           />
         </div>

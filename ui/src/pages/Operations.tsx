@@ -25,7 +25,8 @@ export function Operations() {
 
 export function Tests() {
   const { operations, runs, groups, instances, applications } = useBoard();
-  const age = ({ lastTest }: Schema["Subject"]) => (lastTest?.passed ? Date.parse(lastTest.time) : 0);
+  const age = ({ lastTest }: Schema["Subject"]) =>
+    lastTest?.passed && !lastTest.pointOnly ? Date.parse(lastTest.time) : 0;
   return (
     <Screen
       title="Test failovers"

@@ -26,7 +26,7 @@ export const TILES: Record<Category, [string, Schema["Health"]]> = {
 };
 
 /** The VMs that no engine protects. The hub does not know them, so they are not on the board. */
-function useUnprotected(): Schema["Unprotected"] {
+export function useUnprotected(): Schema["Unprotected"] {
   const { zones, outages } = useBoard();
   const { data, error } = useQuery({
     queryKey: ["unprotected", zones.map((zone) => zone.id + zone.verdict.state), outages.map(({ id }) => id)],
@@ -37,6 +37,12 @@ function useUnprotected(): Schema["Unprotected"] {
   });
   if (zones.length === 0) return { vms: [], unknown: [] };
   return error || !data ? { vms: [], unknown: [error?.message ?? "The clusters are being read."] } : data;
+}
+
+/** A count, or what is known of it. */
+export function atLeast(count: number, isPartial: boolean) {
+  if (!isPartial) return String(count);
+  return count ? `${count}+` : "?";
 }
 
 export function Overview() {
@@ -60,7 +66,7 @@ export function Overview() {
         aria-pressed={only === category}
         onClick={() => setOnly(only === category ? undefined : category)}
       >
-        <strong>{isOpen && unprotected.unknown.length > 0 ? (count ? `${count}+` : "?") : count}</strong> {label}
+        <strong>{atLeast(count, isOpen && unprotected.unknown.length > 0)}</strong> {label}
       </button>
     );
   };

@@ -148,6 +148,7 @@ fn workloads(report: &Report, rows: usize, wide: bool) -> String {
 
 pub fn tested(object: &Object) -> String {
     match &object.last_test {
+        Some(test) if test.point_only => format!("{} ago, only a point", age(&test.time)),
         Some(test) if !test.passed => format!("failed {} ago", age(&test.time)),
         Some(test) if test.volumes_only => format!("{} ago, volumes only", age(&test.time)),
         Some(test) if test.powered_on => format!("{} ago, powered on", age(&test.time)),
