@@ -5,6 +5,7 @@ pub mod dependents;
 pub mod operations;
 pub mod plans;
 pub mod points;
+pub mod protect;
 pub mod report;
 pub mod requester;
 pub mod rest;

@@ -22,6 +22,7 @@ pub mod protect_plan;
 pub mod remedy;
 pub mod report;
 mod schema;
+pub mod site_lists;
 pub mod sources;
 pub mod unprotected;
 pub mod whatif;

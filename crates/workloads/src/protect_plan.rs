@@ -2,18 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::object::{self, items, text};
+use farshore_common::kind::PERSISTENT_VOLUME_CLAIM;
+use farshore_common::object::{items, text};
 use farshore_common::progress::rounded;
-use farshore_common::{quantity, spelling, words};
+use farshore_common::{Cause, quantity, spelling, words};
+use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::meta::annotations::ORIGINAL_VOLUMES;
 use farshore_site_recovery_api::protection_request::{ProtectionRequestSpec, SyncMode};
 use farshore_site_recovery_core::drbd::sync::{Link, offline_limit};
-use farshore_site_recovery_core::protection::SIDE_EFFECTS;
+use farshore_site_recovery_core::kinds::{INSTANCE, VM};
 use farshore_site_recovery_core::protection::manifest::volumes::{self, Fate, Planned};
+use farshore_site_recovery_core::protection::{ClaimUser, SIDE_EFFECTS};
 use farshore_site_recovery_core::vm;
 use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::Value;
+
+use crate::site_lists::{Index, SiteLists};
 
 /// The longest shutdown that is expected: the grace period of the stock Linux templates. That of Windows is an hour.
 const LONGEST_SHUTDOWN_SECONDS: i64 = 180;
@@ -26,44 +31,49 @@ const LONGEST_START_SECONDS: i64 = 900;
 /// The preview proposes `--online` if that saves more downtime than this.
 const NOTABLE_SECONDS: i64 = 60;
 
-/// The VMs, instances and claims of one namespace, by name.
-#[derive(Default)]
-pub struct Objects {
-    vms: BTreeMap<String, Value>,
-    instances: BTreeMap<String, Value>,
-    claims: BTreeMap<String, Value>,
+/// The VMs, instances and claims of the source.
+pub struct Objects<'a> {
+    vms: Index<'a>,
+    instances: Index<'a>,
+    claims: Index<'a>,
+    /// The VMs that name a claim, by its `namespace/name`.
+    users: BTreeMap<String, Vec<ClaimUser>>,
 }
 
-impl Objects {
+impl<'a> Objects<'a> {
     /// Without instances, the prediction names what it assumes instead.
-    pub fn new(vms: Vec<Value>, instances: Vec<Value>, claims: Vec<Value>) -> Self {
-        let by_name = |all: Vec<Value>| {
-            let named = all.into_iter().map(|it| (object::name(&it).to_owned(), it));
-            named.collect()
-        };
-        Self {
-            vms: by_name(vms),
-            instances: by_name(instances),
-            claims: by_name(claims),
+    pub fn listed(lists: &'a SiteLists, cluster: &str) -> Result<Self, Cause> {
+        let (vms, mut users) = (lists.index(cluster, VM)?, BTreeMap::<_, Vec<_>>::new());
+        for (&(namespace, name), &vm) in &vms {
+            for Planned { claim, fate, .. } in volumes::plan(vm) {
+                let Some(claim) = claim else { continue };
+                let of_claim = users.entry(format!("{namespace}/{claim}")).or_default();
+                of_claim.push(ClaimUser {
+                    claim,
+                    vm: name.into(),
+                    writes: fate != Fate::Copied,
+                });
+            }
         }
+        Ok(Self {
+            vms,
+            instances: lists.index(cluster, INSTANCE).unwrap_or_default(),
+            claims: lists.index(cluster, PERSISTENT_VOLUME_CLAIM)?,
+            users,
+        })
     }
 
-    pub fn has_no_vms(&self) -> bool {
-        self.vms.is_empty()
-    }
-
-    /// Another VM that uses a claim.
-    fn other_user(&self, vm: &str, claim: &str) -> Option<&str> {
-        let uses = |other: &Value| {
-            volumes::plan(other)
-                .iter()
-                .any(|v| v.claim.as_deref() == Some(claim))
-        };
-        let found = self
-            .vms
+    /// The other VMs that use one of these claims.
+    pub(crate) fn other_users(&self, vm: &VmRef, claims: &[impl AsRef<str>]) -> Vec<ClaimUser> {
+        let path = |claim: &str| format!("{}/{claim}", vm.namespace);
+        let users = claims
             .iter()
-            .find(|(name, other)| *name != vm && uses(other));
-        found.map(|(name, _)| name.as_str())
+            .filter_map(|claim| self.users.get(&path(claim.as_ref())));
+        users
+            .flatten()
+            .filter(|user| user.vm != vm.name)
+            .cloned()
+            .collect()
     }
 }
 
@@ -121,11 +131,14 @@ impl Plan {
             refused: Vec::new(),
             sync: None,
         };
-        let Some(vm) = objects.vms.get(&spec.vm_name) else {
+        let name = VmRef::new(&spec.vm_namespace, &spec.vm_name);
+        let key = (name.namespace.as_str(), name.name.as_str());
+        let Some(vm) = objects.vms.get(&key).copied() else {
+            let neighbours = objects.vms.keys().filter(|other| other.0 == key.0);
             plan.refused.push(format!(
                 "The VM does not exist on cluster {}{}.",
                 spec.source_cluster,
-                spelling::hint(&spec.vm_name, objects.vms.keys())
+                spelling::hint(&spec.vm_name, neighbours.map(|other| other.1))
             ));
             return plan;
         };
@@ -140,7 +153,7 @@ impl Plan {
         let all = volumes::plan(vm);
         let disks = all
             .iter()
-            .map(|v| plan.volume(v, &spec.vm_name, target, objects))
+            .map(|v| plan.volume(v, &name, target, objects))
             .filter(|bytes| *bytes > 0)
             .collect();
         if all.iter().all(|volume| volume.claim.is_none()) {
@@ -157,7 +170,7 @@ impl Plan {
         }
         if plan.refused.is_empty() {
             // An instance has the VM's preference applied.
-            let instance = objects.instances.get(&spec.vm_name);
+            let instance = objects.instances.get(&key).copied();
             let guest = &instance.unwrap_or(&vm["spec"]["template"])["spec"];
             plan.sync = Some(FirstSync {
                 mode: spec.sync_mode,
@@ -191,7 +204,7 @@ impl Plan {
     }
 
     /// Adds a volume, and returns its bytes to sync.
-    fn volume(&mut self, volume: &Planned, vm: &str, target: &str, objects: &Objects) -> i64 {
+    fn volume(&mut self, volume: &Planned, vm: &VmRef, target: &str, objects: &Objects) -> i64 {
         let name = &volume.name;
         match &volume.fate {
             Fate::Replicated | Fate::Copied => return self.claim(volume, vm, target, objects),
@@ -206,9 +219,9 @@ impl Plan {
         0
     }
 
-    fn claim(&mut self, volume: &Planned, vm: &str, target: &str, objects: &Objects) -> i64 {
+    fn claim(&mut self, volume: &Planned, vm: &VmRef, target: &str, objects: &Objects) -> i64 {
         let (name, claim) = (&volume.name, volume.claim.as_deref().unwrap_or_default());
-        let Some(found) = objects.claims.get(claim) else {
+        let Some(found) = objects.claims.get(&(vm.namespace.as_str(), claim)) else {
             self.refused.push(format!(
                 "PersistentVolumeClaim {claim} of volume {name} does not exist."
             ));
@@ -230,14 +243,32 @@ impl Plan {
             self.plan.push(format!(
                 "Copy read-only {what} for this VM, and replicate the copy to {target}."
             ));
-        } else if let Some(other) = objects.other_user(vm, claim) {
+        } else if let Some(other) = objects.other_users(vm, &[claim]).first() {
             self.refused.push(format!(
-                "VM {other} also uses {what}, and its writes would bypass DRBD."
+                "VM {} also uses {what}, and its writes would bypass DRBD.",
+                other.vm
             ));
         } else {
             self.plan.push(format!("Replicate {what} to {target}."));
         }
         bytes
+    }
+
+    /// Adds the warnings of a check, or its refusal.
+    pub(crate) fn add(&mut self, checked: &Result<Vec<String>, String>) {
+        match checked {
+            Ok(warnings) => {
+                for line in warnings.iter().map(|why| format!("Warning: {why}")) {
+                    if !self.plan.contains(&line) {
+                        self.plan.push(line);
+                    }
+                }
+            }
+            Err(why) => {
+                self.refused.push(why.clone());
+                self.sync = None;
+            }
+        }
     }
 
     /// Its warnings, without their mark.
@@ -334,6 +365,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::site_lists::Listing;
 
     fn vm(volumes: &Value, disks: &Value) -> Value {
         let spec = json!({"terminationGracePeriodSeconds": 180, "volumes": volumes, "domain": {"devices": {"disks": disks}}});
@@ -345,20 +377,16 @@ mod tests {
     }
 
     fn plan(vms: &[(&str, &Value)], mode: &str, max_kibps: i64) -> Plan {
-        let sized = |name: &str, size: &str| {
-            (
-                name.to_owned(),
-                json!({"status": {"capacity": {"storage": size}}}),
-            )
-        };
-        let objects = Objects {
-            vms: vms
-                .iter()
-                .map(|(name, vm)| ((*name).to_owned(), (*vm).clone()))
-                .collect(),
-            instances: BTreeMap::new(),
-            claims: [sized("root", "59Gi"), sized("iso", "1Gi")].into(),
-        };
+        let sized = |name: &str, size: &str| json!({"metadata": {"namespace": "shop", "name": name}, "status": {"capacity": {"storage": size}}});
+        let named = |(name, vm): &(&str, &Value)| json!({"metadata": {"namespace": "shop", "name": name, "annotations": vm["metadata"]["annotations"]}, "spec": vm["spec"]});
+        let claims = vec![sized("root", "59Gi"), sized("iso", "1Gi")];
+        let mut lists = SiteLists::default();
+        lists.add(
+            Listing::all("east", VM),
+            Ok(vms.iter().map(named).collect()),
+        );
+        lists.add(Listing::all("east", PERSISTENT_VOLUME_CLAIM), Ok(claims));
+        let objects = Objects::listed(&lists, "east").unwrap();
         let spec = json!({"vmName": "db", "vmNamespace": "shop", "sourceCluster": "east", "syncMode": mode});
         let spec = serde_json::from_value(spec).unwrap();
         let mut plan = Plan::of(&spec, "west", &objects, None);

@@ -1,4 +1,4 @@
-//! `pgctl group`.
+//! The verbs of `group`.
 
 use std::time::Duration;
 
@@ -10,12 +10,13 @@ use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest};
 use farshore_workloads::board::is_member;
 use farshore_workloads::board::objects::id_of;
 use farshore_workloads::fleet;
+use farshore_workloads::propose::protect::group as propose;
 use kube::ResourceExt;
 use serde_json::json;
 
 use super::options::WaitOptions;
-use super::protect;
 use super::session::{Session, age, title, unmet};
+use super::{protect, protect_plan};
 use crate::cluster::name;
 use crate::exit::Exit;
 use crate::output::Confirmation;
@@ -269,6 +270,7 @@ async fn show(session: &Session, name: &str) -> anyhow::Result<()> {
         );
         let lines = [
             vec![first, status.message.clone()],
+            Vec::from_iter(fleet::start_order(rule)),
             fleet::exceptions(status),
         ]
         .concat();
@@ -284,7 +286,7 @@ async fn wait_for(
     ended: impl Fn(&ProtectionGroup) -> bool,
     what: &str,
 ) -> anyhow::Result<()> {
-    let again = format!("status {} --watch", group.name_any());
+    let again = format!("status {} --watch", session.group(&group.name_any()));
     let poll = |group: &ProtectionGroup| {
         let status = group.status.clone().unwrap_or_default();
         let state = status.current_state.map_or("unknown", |s| s.as_str());
@@ -310,8 +312,10 @@ impl Members {
             let request = protect::find(session, &requests, vm)?;
             put(&mut all, request, in_order.then_some(order));
         }
-        let spec = json!({ "members": all, "sla": { "rpoTargetSeconds": rpo.as_secs() } });
-        let group = session.create(json!({ "name": self.group }), spec).await?;
+        let rpo = i64::try_from(rpo.as_secs()).unwrap_or(i64::MAX);
+        let proposal = propose::create(&session.namespace, &self.group, &all, Some(rpo));
+        protect_plan::check(session, &proposal)?;
+        let group = protect_plan::write_group(session, &proposal).await?;
         wait_for(session, group, self.waiting, is_ready, "created").await
     }
 
@@ -329,8 +333,20 @@ impl Members {
         session: &Session,
         each: impl Fn(&mut Vec<GroupMember>, &str) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
-        let edit = |all: &mut Vec<GroupMember>| self.vms.iter().try_for_each(|vm| each(all, vm));
-        let group = protect::edit_members(session, &self.group, edit).await?;
+        // A new status changes the resourceVersion too.
+        let mut tries = 0..5;
+        let group = loop {
+            let stored: ProtectionGroup = session.get(&self.group).await?;
+            let mut members = stored.spec.members.clone();
+            self.vms.iter().try_for_each(|vm| each(&mut members, vm))?;
+            let proposal = propose::change(&stored, &members, None);
+            protect_plan::check(session, &proposal)?;
+            match protect_plan::write_group(session, &proposal).await {
+                Err(kube::Error::Api(status)) if status.is_conflict() && tries.next().is_some() => {
+                }
+                changed => break changed?,
+            }
+        };
         wait_for(session, group, self.waiting, is_ready, "changed").await
     }
 }

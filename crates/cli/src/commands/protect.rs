@@ -1,38 +1,30 @@
-//! `pgctl protect`, `unprotect` and `vm list`.
+//! `protect`, `unprotect` and `vm list` for the VMs of a zone.
 
-use std::collections::btree_map::{BTreeMap, Entry};
+use std::collections::BTreeMap;
 
-use farshore_client::dependents;
-use farshore_common::{conditions, spelling, words};
+use farshore_client::protect::{prepare_unprotect, propose_unprotect};
+use farshore_common::{conditions, meta, spelling, words};
 use farshore_site_recovery_api::conditions::request::{
     DEPENDENCIES_MISSING, NODE_LOST, PROTECTED, RECOVERABLE, RUNS_ON_BOTH_CLUSTERS, SPLIT_BRAIN,
     UNPROTECTED, VALIDATED,
 };
 use farshore_site_recovery_api::meta::{ZONE_NAMESPACE_PREFIX, annotations};
-use farshore_site_recovery_api::protection_group::GroupMember;
-use farshore_site_recovery_api::protection_request::{ProtectionPhase, SyncMode};
-use farshore_site_recovery_api::zone_settings::annotations::VALIDATE;
-use farshore_site_recovery_api::{
-    DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, VmRef,
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::{ProtectionRequest, VmRef};
+use farshore_workloads::propose::protect::unprotect::UnprotectVms;
+use farshore_workloads::propose::protect::vms::{
+    ProtectVms, RequestOptions, Selection, ZoneObjects,
 };
-use farshore_site_recovery_core::drbd::link_test;
-use farshore_site_recovery_core::drbd::sync::{self, Link};
-use farshore_site_recovery_core::protection::policy;
-use farshore_site_recovery_core::rule::request::naming;
-use farshore_workloads::board::{is_in, is_member};
-use farshore_workloads::git;
+use farshore_workloads::protect_plan::Plan;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
-use kube::api::DeleteParams;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::options::{GlobalOptions, WaitOptions};
-use super::protect_plan::{self, Plan};
-use super::session::{Session, age, draft, title, unreadable};
-use super::zone;
+use super::protect_plan;
+use super::session::{Session, age, title};
 use crate::cluster::name;
-use crate::exit::{Exit, advise};
-use crate::lookup::Lookup;
+use crate::exit::Exit;
 use crate::output::{self, Confirmation};
 use crate::rest;
 use crate::table::cell;
@@ -231,14 +223,15 @@ impl Protect {
     }
 
     pub async fn run(self, session: &Session) -> anyhow::Result<()> {
-        let mut all: Vec<ProtectionRequest> = session.list().await?;
+        let zone = protect_plan::zone_objects(session).await?;
         if self.options.dry_run {
-            return self.check(session, &all).await;
+            return self.check(session, &zone).await;
         }
+        let mut all = zone.requests.clone();
         let source = self.source(session);
         let target = session.peer_of(source)?;
         // The plan is advice: the manager validates each request.
-        let plans = self.plans(session, &all).await;
+        let plans = Box::pin(self.plans(session, &zone)).await;
         output::note(&match &plans {
             Ok(plans) => plans_text(plans),
             Err(error) => format!("warning: no preview is available: {error:#}"),
@@ -353,147 +346,71 @@ impl Protect {
             .map_or("", String::as_str)
     }
 
-    /// What the flags name. The manager ignores a node or a policy that does not exist, so it would not catch a typo.
-    async fn look_up_flags(
-        &self,
-        session: &Session,
-        policies: &[DRBDReplicationPolicy],
-        target: &str,
-    ) -> Vec<Lookup> {
-        let (options, mut found) = (&self.options, Vec::new());
-        for (cluster, node) in [
-            (self.source(session), &options.source_node),
-            (target, &options.target_node),
-        ] {
-            if let Some(node) = node {
-                found.push(session.look_up(cluster, "node", node).await);
-            }
+    /// The intent for a selection, with the flags.
+    pub fn asked(&self, session: &Session, selection: Selection) -> ProtectVms {
+        ProtectVms {
+            source: self.source(session).into(),
+            selection,
+            group: None,
+            options: self.options.of_requests(),
         }
-        let names = Vec::from_iter(policies.iter().map(ResourceExt::name_any));
-        if let Some(policy) = options.policy.as_ref().filter(|it| !names.contains(it)) {
-            let choices = spelling::choices(policy, names);
-            found.push(Lookup::Missing(format!(
-                "the zone has no DRBDReplicationPolicy {policy} {choices}"
-            )));
-        }
-        found
     }
 
     /// The plan of each VM, in their order.
-    async fn plans(
-        &self,
-        session: &Session,
-        all: &[ProtectionRequest],
-    ) -> anyhow::Result<Vec<Plan>> {
-        let (mut plans, link) = self.observe(session, all).await?;
-        Plan::predict(&mut plans, &link);
+    async fn plans(&self, session: &Session, zone: &ZoneObjects) -> anyhow::Result<Vec<Plan>> {
+        let requests =
+            BTreeMap::from_iter(zone.requests.iter().rev().map(|there| (there.vm(), there)));
+        let new = Vec::from_iter(
+            self.vms
+                .iter()
+                .filter(|vm| !requests.contains_key(*vm))
+                .cloned(),
+        );
+        let plain = |vm: String, plan, refused| Plan {
+            vm,
+            plan,
+            refused,
+            sync: None,
+        };
+        let mut plans = Vec::new();
+        if !new.is_empty() {
+            let asked = self.asked(session, Selection::Named(new));
+            let sites = protect_plan::sites(session).await;
+            let mut survey = protect_plan::survey(session, &sites, zone, &asked).await?;
+            session.warn(&survey.sorted.cautions);
+            Plan::predict(&mut survey.plans, &survey.link);
+            plans = survey.plans;
+            for (why, vms) in survey.sorted.preview.refused {
+                plans.extend(
+                    vms.into_iter()
+                        .map(|vm| plain(vm, Vec::new(), vec![why.clone()])),
+                );
+            }
+        }
+        for &there in self.vms.iter().filter_map(|vm| requests.get(vm)) {
+            let step = format!("Keep {}, which is {}.", title(there), phase(there));
+            let failure = trouble(there).filter(|_| phase(there) == ProtectionPhase::Failed);
+            plans.push(plain(
+                there.vm().to_string(),
+                vec![step],
+                Vec::from_iter(failure),
+            ));
+        }
+        let places = BTreeMap::from_iter(self.vms.iter().map(VmRef::to_string).zip(0_usize..));
+        plans.sort_by_key(|plan| places.get(&plan.vm).copied());
         Ok(plans)
     }
 
-    /// The plans without their times, and the link on which those depend.
-    pub async fn observe(
-        &self,
-        session: &Session,
-        all: &[ProtectionRequest],
-    ) -> anyhow::Result<(Vec<Plan>, Link)> {
-        let source = self.source(session);
-        let target = session.peer_of(source)?;
-        let failed = |cause| unreadable(source, &cause);
-        let policies: Vec<DRBDReplicationPolicy> = session.list().await?;
-        let mut link = Link {
-            max_kibps: 0,
-            min_kibps: 0,
-            budget_kibps: None,
-            measured: link_test::throughputs(&session.zone).remove(source),
-            others: all
-                .iter()
-                .flat_map(|it| sync::backlog(it, source))
-                .collect(),
-        };
-        let named = self.look_up_flags(session, &policies, target).await;
-        let (mut plans, mut namespaces) = (Vec::new(), BTreeMap::new());
-        for vm in &self.vms {
-            if let Some(there) = all.iter().find(|r| r.vm() == *vm) {
-                let failure = trouble(there).filter(|_| phase(there) == ProtectionPhase::Failed);
-                plans.push(Plan {
-                    vm: vm.to_string(),
-                    plan: vec![format!("Keep {}, which is {}.", title(there), phase(there))],
-                    refused: Vec::from_iter(failure),
-                    sync: None,
-                });
-                continue;
-            }
-            if let Entry::Vacant(unread) = namespaces.entry(vm.namespace.clone()) {
-                let site = session.site(source).await.map_err(failed)?;
-                let objects = protect_plan::read(&site, &vm.namespace).await;
-                unread.insert(objects.map_err(failed)?);
-            }
-            let (request, objects) = (self.request(session, vm, all)?, &namespaces[&vm.namespace]);
-            let policy = policy::governing(&policies, &session.zone, &request);
-            link.min_kibps = policy.map_or(0, |policy| policy.spec.resync_rate.min_kibps);
-            link.max_kibps = policy.map_or(0, |policy| policy.spec.resync_rate.max_kibps);
-            link.budget_kibps = policy.and_then(|it| it.spec.sync_budget_kibps);
-            let obstacle = farshore_site_recovery_core::zone::lvms::obstacle(&session.zone);
-            let obstacle = obstacle.map(String::from);
-            let mut plan = Plan::of(&request.spec, target, objects, obstacle);
-            if objects.has_no_vms() {
-                protect_plan::add(
-                    &mut plan,
-                    &session.look_up(source, "namespace", &vm.namespace).await,
-                    self.options.dry_run,
-                );
-            }
-            named
-                .iter()
-                .for_each(|lookup| protect_plan::add(&mut plan, lookup, self.options.dry_run));
-            plans.push(plan);
-        }
-        Ok((plans, link))
-    }
-
-    /// Adds to the plans what the hub responds to a dry run of each request.
-    pub async fn validate(
-        &self,
-        session: &Session,
-        all: &[ProtectionRequest],
-        plans: &mut [Plan],
-    ) -> anyhow::Result<()> {
-        let path = rest::collection::<ProtectionRequest>(&session.namespace);
-        for (vm, plan) in self.vms.iter().zip(plans) {
-            if let Some(there) = all.iter().find(|r| r.vm() == *vm) {
-                plan.refused
-                    .extend(self.existing(session, there).err().map(|e| e.to_string()));
-                continue;
-            }
-            if !plan.refused.is_empty() {
-                continue;
-            }
-            let mut request = json!(self.request(session, vm, all)?);
-            request["metadata"]["annotations"][VALIDATE] = json!("true");
-            match rest::warnings(&session.cluster.client, &path, &request)
-                .await
-                .map_err(|e| session.cluster.failed(e))
-            {
-                Ok(warnings) => {
-                    let mut new =
-                        Vec::from_iter(warnings.iter().map(|why| format!("Warning: {why}")));
-                    new.retain(|line| !plan.plan.contains(line));
-                    plan.plan.extend(new);
-                }
-                Err(error) if Exit::of(&error) == Exit::Refused => {
-                    plan.refused.push(error.to_string())
-                }
-                Err(error) => return Err(error),
-            }
-            plan.refused.extend(zone::missing_module(&session.zone));
-        }
-        Ok(())
-    }
-
     /// Prints the previews of a dry run.
-    async fn check(&self, session: &Session, all: &[ProtectionRequest]) -> anyhow::Result<()> {
-        let mut plans = self.plans(session, all).await?;
-        self.validate(session, all, &mut plans).await?;
+    async fn check(&self, session: &Session, zone: &ZoneObjects) -> anyhow::Result<()> {
+        session.peer_of(self.source(session))?;
+        let mut plans = Box::pin(self.plans(session, zone)).await?;
+        for (vm, plan) in self.vms.iter().zip(&mut plans) {
+            if let Some(there) = zone.requests.iter().find(|request| request.vm() == *vm) {
+                let refusal = self.existing(session, there).err();
+                plan.refused.extend(refusal.map(|why| why.to_string()));
+            }
+        }
         session.print(
             &json!({ "vms": plans }),
             &format!("{}\nNothing was changed.", plans_text(&plans)),
@@ -519,65 +436,27 @@ impl Protect {
         vm: &VmRef,
         all: &[ProtectionRequest],
     ) -> kube::Result<ProtectionRequest> {
-        let mut metadata = naming(vm, |name| all.iter().any(|r| r.name_any() == name));
-        if self.options.reuse_standby {
-            metadata["annotations"] = json!({ annotations::REUSE_STANDBY: "true" });
+        let is_taken = |name: &str| meta::named(all, name).is_some();
+        let options = self.options.of_requests();
+        rest::typed(options.request(&session.namespace, (self.source(session), vm), is_taken))
+    }
+}
+
+impl ProtectOptions {
+    fn of_requests(&self) -> RequestOptions {
+        RequestOptions {
+            online: self.online,
+            skips_dependencies: self.no_copy_dependencies,
+            reuses_standby: self.reuse_standby,
+            policy: self.policy.clone(),
+            source_node: self.source_node.clone(),
+            target_node: self.target_node.clone(),
         }
-        let mode = if self.options.online {
-            SyncMode::Online
-        } else {
-            SyncMode::Offline
-        };
-        let hinted = self.options.source_node.is_some() || self.options.target_node.is_some();
-        let mut spec = json!({
-            "vmName": vm.name, "vmNamespace": vm.namespace, "sourceCluster": self.source(session),
-            "syncMode": mode,
-            "replicationPolicyRef": self.options.policy.as_ref().map(|name| json!({ "name": name })),
-            "placement": hinted.then(|| json!({ "sourceNode": self.options.source_node, "targetNode": self.options.target_node })),
-        });
-        if self.options.no_copy_dependencies {
-            spec["copyDependencies"] = json!(false);
-        }
-        draft(&session.namespace, metadata, spec)
     }
 }
 
 fn plans_text(plans: &[Plan]) -> String {
     Vec::from_iter(plans.iter().map(Plan::text)).join("\n")
-}
-
-/// Patches a group's members at the resourceVersion that was read, and retries on a conflict.
-pub async fn edit_members(
-    session: &Session,
-    name: &str,
-    edit: impl Fn(&mut Vec<GroupMember>) -> anyhow::Result<()>,
-) -> anyhow::Result<ProtectionGroup> {
-    let mut tries = 0..5;
-    loop {
-        let mut group: ProtectionGroup = session.get(name).await?;
-        edit(&mut group.spec.members)?;
-        let change = json!({ "metadata": { "resourceVersion": group.resource_version() }, "spec": { "members": group.spec.members } });
-        match session.patch(&group, change).await {
-            Err(kube::Error::Api(status)) if status.is_conflict() && tries.next().is_some() => {}
-            Err(error) if group.spec.members.is_empty() => {
-                let command = session.command(&format!("group delete {name}"));
-                let advice = format!("To remove the last VM, delete the group. Run: {command}");
-                return Err(advise(&session.failed(error.into()), &advice));
-            }
-            changed => return Ok(changed?),
-        }
-    }
-}
-
-/// Fails if the hub refuses a dry run of the request's deletion.
-async fn check_deletion(session: &Session, request: &ProtectionRequest) -> anyhow::Result<()> {
-    let path = rest::collection::<ProtectionRequest>(&session.namespace);
-    let dry_run = DeleteParams::default().dry_run();
-    let deletion = kube::core::Request::new(path).delete(&request.name_any(), &dry_run)?;
-    let answer = session.cluster.client.request::<Value>(deletion).await;
-    answer
-        .map(drop)
-        .map_err(|error| session.failed(error.into()))
 }
 
 impl Unprotect {
@@ -590,39 +469,23 @@ impl Unprotect {
                 requests.push(request.clone());
             }
         }
-        let groups = self.groups_to_leave(session, &requests).await?;
-        for request in &requests {
-            if !groups.iter().any(|group| is_in(group, request)) {
-                check_deletion(session, request).await?;
-            }
-        }
-        let named = Vec::from_iter(requests.iter().map(ProtectionRequest::vm));
-        let warnings =
-            dependents::of_vms(&session.cluster.client, &session.namespace, &named).await;
-        session.warn(&warnings);
-        session.ask(&self.confirmation, &self.question(&named))?;
-        for group in &groups {
-            let leave = |members: &mut Vec<GroupMember>| {
-                members.retain(|member| !requests.iter().any(|it| is_member(member, it)));
-                Ok(())
-            };
-            let changed = edit_members(session, &group.name_any(), leave).await?;
-            output::note(&format!("{} changed", title(&changed)));
-            // The hub could not be asked about these before. Nothing is annotated until it has agreed to all.
-            let left = Vec::from_iter(requests.iter().filter(|it| is_in(group, it)));
-            let vms = Vec::from_iter(left.iter().map(|it| it.vm().to_string())).join(",");
-            let undo = session.command(&format!("group add {} --vm {vms}", group.name_any()));
-            let advice = format!(
-                "No VM was retired, but {vms} cannot fail over without a group. Try again, or run: {undo}"
-            );
-            for request in left {
-                let checked = check_deletion(session, request).await;
-                checked.map_err(|error| advise(&error, &advice))?;
-            }
-        }
-        for request in &requests {
-            self.annotate(session, request).await?;
-        }
+        let asked = UnprotectVms {
+            requests,
+            keeps_standby: self.keep_standby,
+            retires: self.retire,
+        };
+        let refused = |blocker| protect_plan::refusal(session, &blocker);
+        let proposal = propose_unprotect(&session.cluster.client, &session.zone, &asked).await;
+        let proposal = proposal.map_err(refused)?;
+        protect_plan::check(session, &proposal)?;
+        session.warn(&proposal.warnings);
+        session.warn(&proposal.dependents);
+        let question = format!("{}? {}", proposal.title, proposal.steps.join(" "));
+        session.ask(&self.confirmation, &question)?;
+        let prepared =
+            prepare_unprotect(protect_plan::sender(session), &session.zone, &asked).await;
+        prepared.map_err(refused)?;
+        let requests = asked.requests;
         session
             .delete(&requests, self.waiting, "vm list -o wide", trouble)
             .await?;
@@ -634,59 +497,6 @@ impl Unprotect {
                     vm.namespace, vm.name
                 ));
             }
-        }
-        Ok(())
-    }
-
-    /// The groups that retiring edits. A rule removes its members itself, a deployment tool would undo the edit, and a group
-    /// cannot be empty: in those cases admission answers.
-    async fn groups_to_leave(
-        &self,
-        session: &Session,
-        requests: &[ProtectionRequest],
-    ) -> anyhow::Result<Vec<ProtectionGroup>> {
-        if !self.retire {
-            return Ok(Vec::new());
-        }
-        let is_retired = |member: &GroupMember| requests.iter().any(|it| is_member(member, it));
-        let mut groups: Vec<ProtectionGroup> = session.list().await?;
-        groups.retain(|group| {
-            let members = &group.spec.members;
-            group.metadata.deletion_timestamp.is_none()
-                && group.spec.rule.is_none()
-                && git::manager(&group.metadata).is_none()
-                && members.iter().any(is_retired)
-                && !members.iter().all(is_retired)
-        });
-        Ok(groups)
-    }
-
-    fn question(&self, vms: &[VmRef]) -> String {
-        let vms = words::list_by(vms, VmRef::to_string);
-        let replica = if self.keep_standby {
-            "is no longer updated"
-        } else {
-            "is deleted"
-        };
-        if self.retire {
-            return format!(
-                "Retire {vms}? Each VM leaves its group and stays stopped, and its replica {replica}."
-            );
-        }
-        format!("Stop protecting {vms}? Each VM restarts, and its replica {replica}.")
-    }
-
-    async fn annotate(&self, session: &Session, request: &ProtectionRequest) -> kube::Result<()> {
-        if self.keep_standby {
-            session
-                .annotate(request, annotations::KEEP_STANDBY, "true")
-                .await?;
-        }
-        // One that an earlier attempt has left would keep down a VM whose restart was just confirmed.
-        if self.retire || request.annotations().contains_key(annotations::RETIRE) {
-            let value = self.retire.then_some("true");
-            let change = json!({ "metadata": { "annotations": { annotations::RETIRE: value } } });
-            session.patch(request, change).await?;
         }
         Ok(())
     }

@@ -2,10 +2,11 @@
 
 use farshore_common::{conditions, words};
 use farshore_site_recovery_api::conditions::zone::{
-    CLUSTERS_VALIDATED, KUBECONFIG_SECRET_NOT_FOUND, MODULE_MISSING, READY,
+    CLUSTERS_VALIDATED, KUBECONFIG_SECRET_NOT_FOUND, READY,
 };
 use farshore_site_recovery_api::zone::ZonePhase;
 use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone, names};
+use farshore_workloads::propose::protect::vms::missing_module;
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -57,12 +58,6 @@ pub struct Create {
 pub fn trouble(zone: &ProtectionZone) -> Option<String> {
     let all = &zone.status.as_ref()?.conditions;
     unmet(all, READY).or(unmet(all, CLUSTERS_VALIDATED))
-}
-
-/// Why no VM can be protected, if a cluster has no DRBD module at all.
-pub fn missing_module(zone: &ProtectionZone) -> Option<String> {
-    let ready = conditions::get(&zone.status.as_ref()?.conditions, READY)?;
-    (ready.reason == MODULE_MISSING).then(|| ready.message.clone())
 }
 
 fn phase(zone: &ProtectionZone) -> ZonePhase {

@@ -2,12 +2,14 @@
 
 use farshore_client::dependents;
 use farshore_plan_api::RecoveryPlan;
+use farshore_workloads::propose::request::same;
+use farshore_workloads::propose::{Proposal, Write};
 use serde_json::Value;
 
 use super::context::Context;
 use super::name::Name;
 use super::object::Kind;
-use super::proposal::{Proposal, Submission, Write, same, submit};
+use super::submit::{Submission, submit};
 use crate::commands::options::WaitOptions;
 use crate::exit::Exit;
 use crate::output::Confirmation;
@@ -40,10 +42,10 @@ impl DeletePlan {
             &object.reference,
             inventory.resource::<RecoveryPlan>(object)?,
         );
-        let mut proposal = Proposal::new(name, format!("Delete {name}"));
+        let mut proposal = Proposal::new(&object.id, format!("Delete {name}"));
         let step = "Delete the plan, and its copies on the sites. Its workloads stay protected.";
         proposal.steps.push(step.into());
-        proposal.warnings = dependents::of_plan(&cx.hub.cluster.client, plan).await;
+        proposal.dependents = dependents::of_plan(&cx.hub.cluster.client, plan).await;
         proposal.writes.push(Write::Delete(same(plan, Value::Null)));
         let how = Submission {
             question: Some(format!("Delete {name}?")),
@@ -52,6 +54,6 @@ impl DeletePlan {
             dry_run: false,
             skips_blocked: false,
         };
-        submit(&cx.hub, &[proposal], how).await
+        submit(&cx.hub, &inventory, &[proposal], how).await
     }
 }

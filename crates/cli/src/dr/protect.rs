@@ -3,27 +3,32 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_common::spelling;
-use farshore_common::words;
+use farshore_client::protect::Sites;
+use farshore_common::{Cause, meta, spelling, words};
 use farshore_ramen_api::DRPlacementControl;
 use farshore_site_recovery_api::VmRef;
-use farshore_testudo_api::{self as testudo_api, DisasterPolicy, StorageRepository};
-use farshore_workloads::fleet::check_group_name;
+use farshore_testudo_api::operation::OperationType;
+use farshore_testudo_api::{self as testudo_api, DisasterInstance, StorageRepository};
+use farshore_workloads::propose::protect::group::{check_joining, check_name};
+use farshore_workloads::propose::protect::namespaces::ProtectNamespaces;
+use farshore_workloads::propose::protect::placement::ProtectPlacement;
+use farshore_workloads::propose::workload::instance::Operate;
+use farshore_workloads::propose::{Intent, Proposal};
 use kube::ResourceExt;
 
 use super::context::Context;
 use super::inventory::Inventory;
 use super::name::Name;
-use super::object::Kind;
-use super::proposal::{Proposal, Submission, submit};
+use super::object::{Kind, Object};
 use super::scope::Selector;
-use super::{fleet, overlap, ramen, sites, snapshots, testudo};
+use super::submit::{Submission, proposer, submit};
+use super::{fleet, sites};
 use crate::cluster::name;
 use crate::commands::protect::ProtectOptions;
+use crate::commands::protect_plan::{self, refusal, with_flag};
 use crate::commands::session::Hub;
 use crate::commands::{self, group};
 use crate::exit::{Exit, advise};
-use crate::lookup::{self, Lookup};
 use crate::output;
 use crate::rest;
 
@@ -35,7 +40,7 @@ const NAMESPACES: &str = "Namespaces (Testudo)";
     mut_arg("source", |arg| arg.help("Cluster that runs the VMs or the Placement's application [default for VMs: the zone's primary]")),
     mut_arg("policy", |arg| arg.help("For a Placement, the DRPolicy [default: the only one]; for VMs, the DRBDReplicationPolicy to record")),
     mut_arg("dry_run", |arg| arg.help("Print the preview and change nothing; exits with 4 if it would be refused")),
-    mut_arg("selector", |arg| arg.help("Protect the VMs of the namespace of -n that have these labels, such as tier=gold: a few at a time, and online").conflicts_with("reuse_standby")),
+    mut_arg("selector", |arg| arg.help("Protect the VMs in -n or --namespaces that have these labels, such as tier=gold: a few at a time, and online").conflicts_with("reuse_standby")),
     mut_args(|arg| match arg.get_id().as_str() {
         "selector" | "online" | "copy_dependencies" | "no_copy_dependencies" | "reuse_standby" | "source_node" | "target_node" => arg.help_heading(VMS),
         _ => arg,
@@ -47,7 +52,10 @@ pub struct Protect {
     targets: Vec<Target>,
     #[command(flatten)]
     labels: Selector,
-    /// As -l, for all VMs of the namespace
+    /// For -l and --all: the namespaces of the VMs, separated by commas
+    #[arg(long, value_name = "NAMESPACE", value_delimiter = ',', value_parser = name, conflicts_with = "targets", help_heading = VMS)]
+    namespaces: Vec<String>,
+    /// As -l, for all VMs of the namespaces
     #[arg(long, conflicts_with_all = ["selector", "reuse_standby"], help_heading = VMS)]
     all: bool,
     #[command(flatten)]
@@ -120,13 +128,13 @@ impl Protect {
     pub async fn run(self, cx: &Context) -> anyhow::Result<()> {
         self.check_flags(&cx.hub)?;
         if let Some(group) = &self.group {
-            check_group_name(group).map_err(|why| Exit::Refused.because(why))?;
+            check_name("group", group).map_err(|why| refusal(&cx.hub, &why))?;
         }
         if self.all || self.labels.selector.is_some() {
             let (selector, group) = (self.labels.selector.as_deref(), self.group.as_deref());
             return Box::pin(fleet::protect(
                 cx,
-                selector,
+                (self.namespaces.as_slice(), selector),
                 group,
                 &self.rule,
                 self.options,
@@ -138,14 +146,26 @@ impl Protect {
         }
         let (inventory, mut proposals) = (cx.read().await?, Vec::<Proposal>::new());
         for target in &self.targets {
-            let is_new = |new: &Proposal| proposals.iter().all(|it| it.workload != new.workload);
-            let proposal = self.propose(cx, &inventory, target).await?.filter(is_new);
-            proposals.extend(proposal);
+            let Some(intent) = self.intent(cx, &inventory, target).await? else {
+                continue;
+            };
+            let mut proposal = proposer(&cx.hub, &inventory).propose(&intent).await;
+            for blocker in &mut proposal.blockers {
+                blocker.message = with_flag(blocker);
+            }
+            if proposals
+                .iter()
+                .all(|other| other.subject != proposal.subject)
+            {
+                proposals.push(proposal);
+            }
         }
         if proposals.is_empty() {
             return Ok(());
         }
-        let names = words::list_by(&proposals, |proposal| proposal.workload.clone());
+        let names = words::list_by(&proposals, |proposal| {
+            inventory.reference(&proposal.subject)
+        });
         let how = Submission {
             question: Some(format!("Protect {names}?")),
             confirmation: self.options.confirmation,
@@ -153,7 +173,7 @@ impl Protect {
             dry_run: self.options.dry_run,
             skips_blocked: false,
         };
-        submit(&cx.hub, &proposals, how).await
+        submit(&cx.hub, &inventory, &proposals, how).await
     }
 
     /// A flag of another engine would silently do nothing.
@@ -232,28 +252,16 @@ impl Protect {
         let vms = Vec::from_iter(protect.vms.iter().map(VmRef::to_string));
         let (waiting, dry_run) = (protect.options.waiting, protect.options.dry_run);
         let hub = Hub::connect(globals).await?;
-        // Only advice: a user of one engine need not be allowed to read the others.
-        if let Ok(inventory) = cx.read().await {
-            let namespaces = BTreeSet::from_iter(protect.vms.iter().map(|vm| &vm.namespace));
-            for namespace in namespaces {
-                for warning in overlap::warnings(&inventory, namespace, Kind::ProtectionRequest) {
-                    output::note(&format!("warning: {warning}"));
-                }
-            }
-        }
+        let namespaces = BTreeSet::from_iter(protect.vms.iter().map(|vm| vm.namespace.as_str()));
+        fleet::warn_of_other_engines(cx, &Vec::from_iter(namespaces)).await;
         let session = hub.session().await?;
         let mut exists = false;
         if let Some(group) = &self.group {
-            let (groups, requests) = futures::try_join!(session.list(), session.list())?;
-            let source = protect.source(&session);
-            let command = |words: &str| hub.command(words);
-            let obstacle =
-                overlap::with_groups(&groups, &requests, group, &protect.vms, source, command);
-            if let Some(why) = obstacle {
-                return Err(Exit::Refused.because(format!("{why}. Nothing was changed")));
-            }
-            exists = groups.iter().any(|other| other.name_any() == *group);
-            let hint = spelling::hint(group, groups.iter().map(ResourceExt::name_any));
+            let zone = protect_plan::zone_objects(&session).await?;
+            let joining = check_joining(&zone, group, &protect.vms, protect.source(&session));
+            joining.map_err(|why| refusal(&session, &why))?;
+            exists = meta::named(&zone.groups, group).is_some();
+            let hint = spelling::hint(group, zone.groups.iter().map(ResourceExt::name_any));
             if !exists && !hint.is_empty() {
                 output::note(&format!("warning: {group} would be a new group{hint}."));
             }
@@ -293,13 +301,12 @@ impl Protect {
     }
 
     /// None if it is protected already.
-    async fn propose(
+    async fn intent(
         &self,
         cx: &Context,
         inventory: &Inventory,
         target: &Target,
-    ) -> anyhow::Result<Option<Proposal>> {
-        let client = &cx.hub.cluster.client;
+    ) -> anyhow::Result<Option<Intent>> {
         let unchanged = |why: String| {
             output::note(&format!("{why}; nothing was changed."));
             Ok(None)
@@ -308,9 +315,11 @@ impl Protect {
             Target::Vm(_) => Ok(None),
             Target::Again(name) => {
                 let object = inventory.find(name)?;
-                let none = || unchanged(format!("{} has a standby", object.reference));
-                testudo::reprotect(inventory, object)
-                    .map_or_else(none, |proposal| Ok(Some(proposal)))
+                if !lacks_standby(inventory, object) {
+                    return unchanged(format!("{} has a standby", object.reference));
+                }
+                let again = Operate::new(&object.id, OperationType::Reprotect);
+                Ok(Some(Intent::Operate(again)))
             }
             Target::Namespace(namespace) => {
                 let mut instances = inventory
@@ -324,47 +333,8 @@ impl Protect {
                         there.reference
                     ));
                 }
-                let hub_namespace = cx.scope.namespace().unwrap_or(testudo_api::meta::NAMESPACE);
-                let path = rest::collection::<DisasterPolicy>(hub_namespace);
-                let policies = served(rest::list_as(client, &path).await, "Testudo")?;
-                if hub_namespace != testudo_api::meta::NAMESPACE {
-                    let path = rest::collection::<StorageRepository>(hub_namespace);
-                    let stores: Vec<StorageRepository> =
-                        served(rest::list_as(client, &path).await, "Testudo")?;
-                    if stores.is_empty() {
-                        return Err(Exit::Usage.because(format!(
-                            "the hub's namespace {hub_namespace} has no StorageRepository. Here -n names the namespace for the instance on the hub; leave it out for {}",
-                            testudo_api::meta::NAMESPACE
-                        )));
-                    }
-                }
-                let new = testudo::NewInstance {
-                    hub_namespace,
-                    namespace,
-                    config: self.disaster_config.as_deref(),
-                    policies: [
-                        self.data_sync_policy.as_deref(),
-                        self.resource_sync_policy.as_deref(),
-                    ],
-                    from_snapshots: self.snapshots,
-                };
-                let mut proposal = testudo::protect(inventory, &policies, &new)?;
-                let sites = sites::contents(&cx.hub, inventory, Some(namespace)).await;
-                overlap::check_namespace(inventory, &sites, namespace, &mut proposal);
-                let source = &new.config(inventory)?.spec.source_cluster;
-                let storage = snapshots::observe(&cx.hub, inventory, source, namespace).await;
-                storage.add_to(&mut proposal, self.snapshots);
-                let site = sites::connect(&cx.hub, inventory, source).await;
-                match lookup::on_site(site, source, "namespace", namespace).await {
-                    Lookup::Found => {}
-                    Lookup::Missing(why) if self.options.dry_run => {
-                        proposal.blockers.push(format!("The source {why}"))
-                    }
-                    // A script may protect a namespace before it deploys to it.
-                    Lookup::Missing(why) => proposal.warnings.push(format!("The source {why}")),
-                    Lookup::Unknown(why) => proposal.warnings.push(format!("On {source}, {why}.")),
-                }
-                Ok(Some(proposal))
+                let asked = self.of_namespace(cx, inventory, namespace).await?;
+                Ok(Some(Intent::ProtectNamespaces(asked)))
             }
             Target::Placement(Name {
                 namespace, name, ..
@@ -386,35 +356,65 @@ impl Protect {
                 if drpcs.any(is_own) {
                     return unchanged(format!("Placement {namespace}/{name} has a DRPC"));
                 }
-                let path = format!(
-                    "/apis/cluster.open-cluster-management.io/v1beta1/namespaces/{namespace}/placements"
-                );
-                let placements =
-                    served(rest::list(client, &path).await, "Open Cluster Management")?;
-                let placement = farshore_common::object::find(&placements, namespace, name);
-                let new = ramen::NewApplication {
-                    placement: placement.ok_or_else(|| {
-                        let known = placements.iter().map(farshore_common::object::name);
-                        let choices = spelling::choices(name, known);
-                        anyhow::anyhow!(
-                            "there is no Placement {namespace}/{name} on the hub {choices}"
-                        )
-                    })?,
-                    policy: self.options.policy.as_deref(),
-                    source: self.options.source.as_deref(),
+                Ok(Some(Intent::ProtectPlacement(ProtectPlacement {
+                    namespace: namespace.into(),
+                    name: name.clone(),
+                    policy: self.options.policy.clone(),
+                    source: self.options.source.clone(),
                     pvc_labels: self.pvc_selector.iter().cloned().collect(),
-                };
-                let mut proposal = ramen::protect(inventory, &new)?;
-                let warnings = overlap::warnings(inventory, namespace, Kind::Drpc);
-                proposal.warnings.extend(warnings);
-                Ok(Some(proposal))
+                })))
             }
         }
     }
+
+    async fn of_namespace(
+        &self,
+        cx: &Context,
+        inventory: &Inventory,
+        namespace: &str,
+    ) -> anyhow::Result<ProtectNamespaces> {
+        let hub_namespace = cx.scope.namespace().unwrap_or(testudo_api::meta::NAMESPACE);
+        let path = rest::collection::<StorageRepository>(hub_namespace);
+        let stores = rest::found(rest::list(&cx.hub.cluster.client, &path).await);
+        if let Ok(None) = stores {
+            anyhow::bail!("Testudo is not installed on this hub");
+        }
+        if hub_namespace != testudo_api::meta::NAMESPACE && stores?.unwrap_or_default().is_empty() {
+            return Err(Exit::Usage.because(format!(
+                "the hub's namespace {hub_namespace} has no StorageRepository. Here -n names the namespace for the instance on the hub; leave it out for {}",
+                testudo_api::meta::NAMESPACE
+            )));
+        }
+        let mut asked = ProtectNamespaces {
+            hub_namespace: hub_namespace.into(),
+            name: namespace.into(),
+            namespaces: vec![namespace.into()],
+            config: self.disaster_config.clone(),
+            data_sync_policy: self.data_sync_policy.clone(),
+            resource_sync_policy: self.resource_sync_policy.clone(),
+            needs_snapshots: self.snapshots,
+            ..ProtectNamespaces::default()
+        };
+        let (listings, mut all) = (
+            asked.listings(&inventory.resources.objects),
+            Sites::default(),
+        );
+        for cluster in BTreeSet::from_iter(listings.iter().map(|listing| listing.cluster.clone())) {
+            let client = sites::connect(&cx.hub, inventory, &cluster).await;
+            all.clients.insert(cluster, client.map_err(Cause::from));
+        }
+        all.list(&mut asked.sites, listings).await;
+        Ok(asked)
+    }
 }
 
-fn served<T>(listed: kube::Result<T>, what: &str) -> anyhow::Result<T> {
-    rest::found(listed)?.ok_or_else(|| anyhow::anyhow!("{what} is not installed on this hub"))
+/// Whether an instance, or a member of a group of instances, has failed over and has no standby yet.
+fn lacks_standby(inventory: &Inventory, object: &Object) -> bool {
+    let lacks = |member: &Object| {
+        let instance = inventory.resource::<DisasterInstance>(member);
+        instance.is_ok_and(DisasterInstance::lacks_standby)
+    };
+    inventory.members(object).chain([object]).any(lacks)
 }
 
 #[cfg(test)]

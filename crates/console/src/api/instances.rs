@@ -1,20 +1,22 @@
 //! Protecting namespaces with Testudo.
 
-use farshore_common::text::is_name;
+use farshore_client::dependents;
+use farshore_common::meta;
+use farshore_site_recovery_api::ProtectionZone;
 use farshore_testudo_api::policy::{PolicyState, PolicyType};
-use farshore_testudo_api::{DisasterConfig, DisasterInstance, DisasterPolicy};
+use farshore_testudo_api::{DisasterInstance, DisasterPolicy};
+use farshore_workloads::propose::protect::namespaces::ProtectNamespaces;
+use farshore_workloads::propose::{Intent, Proposal};
+use farshore_workloads::response_types;
 use kube::ResourceExt;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use serde_json::json;
 
-use super::Call;
-use super::endpoints::{Written, distinct};
-use crate::error::{ApiError, Result};
-use farshore_workloads::response_types;
-
-/// The longest name of a namespace.
-const LONGEST: usize = 63;
+use super::endpoints::Written;
+use super::operate::{self, Known};
+use super::plan::Plan;
+use super::{Call, workload_cluster};
+use crate::error::Result;
 
 /// A DisasterInstance to create.
 #[derive(Deserialize, JsonSchema)]
@@ -52,50 +54,51 @@ pub async fn schedules(call: Call) -> Result<Vec<Schedule>> {
     Ok(enabled.map(row).collect())
 }
 
-/// The hub would accept each of these mistakes, and the instance would never sync.
+/// The console reads a cluster only with the kubeconfig of a zone that has a cluster of that name.
+async fn propose(call: &Call, asked: NewInstance) -> Result<Proposal> {
+    let snapshot = call.snapshot().await?;
+    let mut intent = ProtectNamespaces {
+        hub_namespace: call.namespace(),
+        name: asked.name,
+        namespaces: asked.namespaces,
+        config: Some(asked.config),
+        data_sync_policy: asked.data_sync_policy,
+        resource_sync_policy: asked.resource_sync_policy,
+        ..ProtectNamespaces::default()
+    };
+    let listings = intent.listings(&snapshot.objects);
+    let mut clusters = Vec::new();
+    for zone in snapshot.objects.all::<ProtectionZone>() {
+        for cluster in zone.cluster_names() {
+            if listings.iter().any(|listing| listing.cluster == cluster) {
+                clusters.push((meta::name(&zone.metadata), cluster));
+            }
+        }
+    }
+    let sites = workload_cluster::sites(call, &clusters).await;
+    sites.list(&mut intent.sites, listings).await;
+    operate::propose(call, &Intent::ProtectNamespaces(intent)).await
+}
+
+pub async fn plan(call: Call, asked: NewInstance) -> Result<Plan> {
+    Ok(propose(&call, asked).await?.into())
+}
+
 pub async fn create(call: Call, asked: NewInstance) -> Result<Written> {
-    let (hub, place) = (call.hub(), call.namespace());
-    let namespaces = Vec::from_iter(asked.namespaces.iter().map(String::as_str));
-    distinct("namespaces", &namespaces)?;
-    let is_valid = |name: &&str| is_name(name) && name.len() <= LONGEST && !name.contains('.');
-    if !namespaces.iter().all(is_valid) {
-        return Err(ApiError::invalid(
-            "A namespace's name has up to 63 lower-case letters, digits and '-'.",
-        ));
-    }
-    hub.get_global::<DisasterConfig>(&asked.config).await?;
-    let schedules = schedules(call.clone()).await?;
-    let mut spec = json!({"config": asked.config, "namespaces": asked.namespaces});
-    for (field, name, type_) in [
-        (
-            "dataSyncPolicy",
-            &asked.data_sync_policy,
-            PolicyType::DataSync,
-        ),
-        (
-            "resourceSyncPolicy",
-            &asked.resource_sync_policy,
-            PolicyType::ResourceSync,
-        ),
-    ] {
-        let Some(name) = name else { continue };
-        spec[field] = json!(name);
-        if !(schedules.iter()).any(|known| known.name == *name && known.type_ == type_) {
-            return Err(ApiError::invalid(format!(
-                "Namespace {place} has no enabled DisasterPolicy {name} of the type {type_}."
-            )));
-        }
-    }
-    for other in hub.list::<DisasterInstance>(Some(&place), "").await? {
-        let mut theirs = other.spec.namespaces.iter();
-        let shared = theirs.find(|name| asked.namespaces.contains(name));
-        if let Some(shared) = shared.filter(|_| other.spec.config == asked.config) {
-            return Err(ApiError::conflict(format!(
-                "DisasterInstance {} already protects namespace {shared}.",
-                other.name_any()
-            )));
-        }
-    }
-    let metadata = json!({"name": asked.name});
-    call.create::<DisasterInstance>(metadata, spec).await
+    operate::send(&call, propose(&call, asked).await?).await
+}
+
+async fn propose_removal(call: &Call) -> Result<Proposal> {
+    let (known, id) = Known::about::<DisasterInstance>(call).await?;
+    Ok(known.proposer(call).propose(&Intent::Unprotect(id)).await)
+}
+
+pub async fn plan_removal(call: Call) -> Result<Plan> {
+    let mut proposal = propose_removal(&call).await?;
+    proposal.dependents = dependents::of_workload(&call.hub().client, &proposal.subject).await;
+    Ok(proposal.into())
+}
+
+pub async fn remove(call: Call) -> Result<Written> {
+    operate::send(&call, propose_removal(&call).await?).await
 }

@@ -87,6 +87,8 @@ fn table() -> Endpoints {
     api.batch("/zones/{zone}/protections", "Protect a few VMs, and create their group", fleet::protect);
     api.read("/zones/{zone}/vms/{name}/dependents", "List the warnings for unprotecting a VM: the recovery points that have it", protection::dependents_of_vm);
     api.remove("/zones/{zone}/vms/{name}", "Stop protecting a VM", protection::unprotect);
+    api.ask("/zones/{zone}/vms/{name}/unprotection/plan", "Preview the end of a VM's protection", protection::plan_unprotection);
+    api.change(Method::POST, "/zones/{zone}/vms/{name}/unprotection", "Stop protecting a VM, and retire it or keep its standby", protection::unprotect_with);
     api.read("/zones/{zone}/split-brains", "List what each cluster wrote to the VMs that are in split brain", split_brain::writes);
     api.batch("/zones/{zone}/split-brains", "Resolve a split brain", split_brain::resolve);
     api.read("/zones/{zone}/groups", "List groups", read::groups);
@@ -112,6 +114,9 @@ fn table() -> Endpoints {
     api.read("/testudo/instances", "List DisasterInstances", read::instances);
     api.read("/testudo/policies/{namespace}", "List the enabled DisasterPolicies of a namespace", instances::schedules);
     api.change(Method::POST, "/testudo/instances/{namespace}", "Protect namespaces", instances::create);
+    api.ask("/testudo/protections/{namespace}/plan", "Preview the protection of namespaces", instances::plan);
+    api.read("/testudo/instances/{namespace}/{name}/removal", "Preview the end of an instance's protection", instances::plan_removal);
+    api.remove("/testudo/instances/{namespace}/{name}", "Stop protecting the namespaces of an instance", instances::remove);
     api.read("/testudo/instances/{namespace}/{name}/rpo", "Get the RPO history of an instance", read::rpo_of_instance);
     api.ask("/testudo/instances/{namespace}/{name}/plan", "Preview an operation", testudo::plan);
     api.change(Method::POST, "/testudo/instances/{namespace}/{name}/operations", "Start an operation", testudo::start);

@@ -1,44 +1,48 @@
 //! Protecting VMs, and managing groups.
 
 use farshore_client::dependents;
-use farshore_site_recovery_api::protection_group::DesiredState;
+use farshore_client::operations::Sender;
+use farshore_client::protect::{prepare_unprotect, propose_unprotect};
+use farshore_site_recovery_api::protection_group::{DesiredState, GroupMember};
 use farshore_site_recovery_api::protection_request::SyncMode;
-use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, names};
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, VmRef};
 use farshore_workloads::board::objects::id_of;
+use farshore_workloads::propose::protect::group;
+use farshore_workloads::propose::protect::unprotect::UnprotectVms;
+use farshore_workloads::propose::protect::vms::{ProtectVms, Selection};
 use http::StatusCode;
-use kube::ResourceExt;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::Call;
 use super::endpoints::Written;
+use super::fleet::{create_requests, request_options, survey};
+use super::plan::Plan;
+use super::{Call, operate};
+use crate::NAME;
 use crate::error::{ApiError, Result};
 
 /// A VM to protect.
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Protection {
-    pub(super) vm_namespace: String,
-    pub(super) vm_name: String,
+    vm_namespace: String,
+    vm_name: String,
     /// The cluster that runs it.
-    pub(super) source_cluster: String,
-    pub(super) sync_mode: SyncMode,
+    source_cluster: String,
+    sync_mode: SyncMode,
     /// With false, the objects around the VM are not copied to the standby.
-    pub(super) copy_dependencies: Option<bool>,
+    copy_dependencies: Option<bool>,
 }
 
-impl Protection {
-    pub(super) fn spec(&self) -> Value {
-        let mut spec = json!({
-            "vmNamespace": self.vm_namespace, "vmName": self.vm_name, "sourceCluster": self.source_cluster,
-            "syncMode": self.sync_mode,
-        });
-        if let Some(copies) = self.copy_dependencies {
-            spec["copyDependencies"] = copies.into();
-        }
-        spec
-    }
+/// How to stop protecting a VM.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+pub struct Unprotection {
+    /// For a VM that you are going to delete: it leaves its group, and stays stopped with its disks.
+    retire: bool,
+    /// Keeps the replica on the other cluster.
+    keep_standby: bool,
 }
 
 /// A group to create.
@@ -77,39 +81,27 @@ pub struct Place {
     start_delay_seconds: i32,
 }
 
-fn spec(members: &[Place], rpo_target_seconds: i64) -> Value {
-    let member = |place: &Place| json!({"protectionRequestRef": place.request, "startOrder": place.start_order, "startDelaySeconds": place.start_delay_seconds});
-    json!({"members": Value::from_iter(members.iter().map(member)), "sla": {"rpoTargetSeconds": rpo_target_seconds}})
+fn members(places: Vec<Place>) -> Vec<GroupMember> {
+    let member = |place: Place| GroupMember {
+        protection_request_ref: Some(place.request),
+        vm_ref: None,
+        start_order: place.start_order,
+        start_delay_seconds: place.start_delay_seconds,
+    };
+    places.into_iter().map(member).collect()
 }
 
 pub async fn protect(call: Call, asked: Protection) -> Result<Written> {
-    let all: Vec<ProtectionRequest> = call.hub().list(Some(&call.namespace()), "").await?;
-    create_request(&call, &asked, &all).await
-}
-
-/// The request is named as pgctl names it, beside `all` of the zone.
-pub(super) async fn create_request(
-    call: &Call,
-    asked: &Protection,
-    all: &[ProtectionRequest],
-) -> Result<Written> {
-    let vm = format!("{}/{}", asked.vm_namespace, asked.vm_name);
-    if let Some(there) = all.iter().find(|request| request.vm().to_string() == vm) {
-        return Err(ApiError::conflict(format!(
-            "VM {vm} already has ProtectionRequest {}.",
-            there.name_any()
-        )));
-    }
-    let wished = [asked.vm_name.clone(), vm.replace('/', "-")];
-    let free = wished.iter().find(|name| {
-        names::fits_label(name) && all.iter().all(|request| request.name_any() != **name)
-    });
-    let mut metadata = call.metadata("vm");
-    if let Some(name) = free {
-        (metadata["name"], metadata["generateName"]) = (json!(name), Value::Null);
-    }
-    call.create::<ProtectionRequest>(metadata, asked.spec())
-        .await
+    let vms = [VmRef::new(&asked.vm_namespace, &asked.vm_name)];
+    let intent = ProtectVms {
+        source: asked.source_cluster,
+        selection: Selection::Named(vms.to_vec()),
+        group: None,
+        options: request_options(asked.sync_mode, asked.copy_dependencies),
+    };
+    let zone = survey::zone_objects(&call).await?;
+    let mut batch = create_requests(&call, &zone, &vms, &intent).await?;
+    batch.pop().map_or(Ok(Vec::new()), |(_, written)| written)
 }
 
 pub async fn dependents_of_vm(call: Call) -> Result<Vec<String>> {
@@ -120,26 +112,60 @@ pub async fn dependents_of_vm(call: Call) -> Result<Vec<String>> {
     Ok(dependents::of_vms(&call.hub().client, &namespace, &vms).await)
 }
 
+impl Unprotection {
+    async fn intent(self, call: &Call) -> Result<UnprotectVms> {
+        Ok(UnprotectVms {
+            requests: vec![call.get::<ProtectionRequest>().await?],
+            keeps_standby: self.keep_standby,
+            retires: self.retire,
+        })
+    }
+}
+
+pub async fn plan_unprotection(call: Call, asked: Unprotection) -> Result<Plan> {
+    let (intent, zone) = (asked.intent(&call).await?, survey::zone(&call).await?);
+    Ok(propose_unprotect(&call.hub().client, &zone, &intent)
+        .await?
+        .into())
+}
+
+pub async fn unprotect_with(call: Call, asked: Unprotection) -> Result<Written> {
+    let (intent, zone) = (asked.intent(&call).await?, survey::zone(&call).await?);
+    let sender = Sender {
+        hub: &call.hub().client,
+        manager: NAME,
+        user: None,
+        now: call.console.clock.now(),
+    };
+    let deletion = prepare_unprotect(sender, &zone, &intent).await?;
+    operate::send(&call, deletion).await
+}
+
 pub async fn unprotect(call: Call) -> Result<Written> {
-    call.delete::<ProtectionRequest>().await
+    unprotect_with(call, Unprotection::default()).await
 }
 
 pub async fn create_group(call: Call, asked: NewGroup) -> Result<Written> {
-    let metadata = json!({"name": asked.name});
-    let spec = spec(&asked.members, asked.rpo_target_seconds);
-    call.create::<ProtectionGroup>(metadata, spec).await
+    let (members, rpo) = (members(asked.members), Some(asked.rpo_target_seconds));
+    let proposal = group::create(&call.namespace(), &asked.name, &members, rpo);
+    operate::send(&call, proposal).await.map_err(|mut error| {
+        if error.is(StatusCode::CONFLICT) {
+            error.field.get_or_insert_with(|| "name".into());
+        }
+        error
+    })
 }
 
 pub async fn change_group(call: Call, asked: GroupChange) -> Result<Written> {
-    let name = call.name("group");
+    let (name, members) = (call.name("group"), members(asked.members));
     // A new status changes the resourceVersion too.
     for _ in 0..3 {
-        let group: ProtectionGroup = call.get().await?;
-        if group.metadata.generation != Some(asked.generation) {
+        let stored: ProtectionGroup = call.get().await?;
+        if stored.metadata.generation != Some(asked.generation) {
             break;
         }
-        let patch = json!({"metadata": {"resourceVersion": group.resource_version()}, "spec": spec(&asked.members, asked.rpo_target_seconds)});
-        match call.patch::<ProtectionGroup>(patch).await {
+        let proposal = group::change(&stored, &members, Some(asked.rpo_target_seconds));
+        match operate::send(&call, proposal).await {
             Err(error) if error.is(StatusCode::CONFLICT) => {}
             written => return written,
         }

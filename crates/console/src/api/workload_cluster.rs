@@ -1,17 +1,16 @@
 //! The one place where the console calls a workload cluster, with the zone's kubeconfig, for a user who may read that Secret anyway.
 //!
 //! Whoever writes a kubeconfig chooses an address. So the console opens only the very version of the Secret that the zone
-//! controller has found to lead to the zone's cluster, lists only the kinds below, and repeats no error of the other end.
+//! controller has found to lead to the zone's cluster, only lists objects, and repeats no error of the other end.
 
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use farshore_client::protect::Sites;
 use farshore_client::rest;
-use farshore_common::conditions;
-use farshore_common::text::is_name;
+use farshore_common::{Cause, conditions};
 use farshore_site_recovery_api::conditions::zone::CLUSTERS_VALIDATED;
 use farshore_site_recovery_api::{ProtectionZone, names};
-use farshore_workloads::fleet::check_selector;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Client;
 use serde_json::Value;
@@ -26,7 +25,6 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 #[derive(Clone, Copy)]
 pub enum Listed {
     VirtualMachines,
-    Instances,
     Claims,
     DrbdResources,
 }
@@ -37,7 +35,6 @@ impl Listed {
         const KUBEVIRT: &str = "/apis/kubevirt.io/v1";
         match self {
             Self::VirtualMachines => ["VMs", KUBEVIRT, "virtualmachines"],
-            Self::Instances => ["VM instances", KUBEVIRT, "virtualmachineinstances"],
             Self::Claims => ["PVCs", "/api/v1", "persistentvolumeclaims"],
             Self::DrbdResources => [
                 "DRBDResources",
@@ -68,50 +65,37 @@ impl Site {
 
     /// The objects of all namespaces.
     pub async fn list(&self, listed: Listed) -> Result<Vec<Value>> {
-        self.read(listed, "", None).await
-    }
-
-    /// The cluster evaluates the selector, so that means exactly what it does to kubectl.
-    pub async fn list_in(
-        &self,
-        listed: Listed,
-        namespace: &str,
-        selector: Option<&str>,
-    ) -> Result<Vec<Value>> {
-        if !is_name(namespace) {
-            return Err(ApiError::invalid("The name of a namespace is invalid."));
-        }
-        check_selector(selector.unwrap_or_default())
-            .map_err(|why| ApiError::invalid(format!("selector: {why}.")))?;
-        self.read(listed, &format!("/namespaces/{namespace}"), selector)
-            .await
-    }
-
-    async fn read(
-        &self,
-        listed: Listed,
-        scope: &str,
-        selector: Option<&str>,
-    ) -> Result<Vec<Value>> {
         let [what, api, plural] = listed.names();
-        let mut path = format!("{api}{scope}/{plural}");
-        if let Some(selector) = selector {
-            path += "?labelSelector=";
-            path.extend(form_urlencoded::byte_serialize(selector.as_bytes()));
-        }
+        let path = format!("{api}/{plural}");
         let failed =
             || ApiError::unavailable(format!("Cannot list the {what} of cluster {}.", self.name));
         let client = self.client.as_ref().ok_or_else(failed)?;
         match tokio::time::timeout(TIMEOUT, rest::list(client, &path)).await {
             Ok(Ok(all)) => Ok(all),
-            Ok(Err(kube::Error::Api(status))) if status.code == 400 && selector.is_some() => {
-                Err(ApiError::invalid(
-                    "selector: is not a label selector, such as tier=gold or app in (db, web).",
-                ))
-            }
             _ => Err(failed()),
         }
     }
+}
+
+/// The clients of these clusters, each given with its zone.
+pub async fn sites(call: &Call, clusters: &[(&str, &str)]) -> Sites {
+    let mut sites = Sites {
+        withholds_errors: true,
+        ..Sites::default()
+    };
+    for &(zone, cluster) in clusters {
+        if sites.clients.get(cluster).is_some_and(Result::is_ok) {
+            continue;
+        }
+        let client = match Site::open(call, zone, cluster).await {
+            Ok(site) => site
+                .client
+                .ok_or_else(|| Cause::from("its kubeconfig cannot be used")),
+            Err(error) => Err(Cause::from(error.message.trim_end_matches('.'))),
+        };
+        sites.clients.insert(cluster.into(), client);
+    }
+    sites
 }
 
 /// The objects of all namespaces, as an array.

@@ -6,13 +6,13 @@ pub mod sort;
 use std::collections::BTreeSet;
 
 use farshore_common::words;
+use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::rule::{Restart, Rule, RuleStatus};
-use farshore_site_recovery_api::{VmRef, names};
 pub use farshore_site_recovery_core::outside_group::VMS_OUTSIDE_GROUP;
 use farshore_site_recovery_core::rule::machine::Machine;
 use farshore_site_recovery_core::rule::pace::MOST_FAILURES;
 pub use farshore_site_recovery_core::rule::pace::Stage;
-use farshore_site_recovery_core::rule::settings::Settings;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 pub use self::preview::AT_A_TIME;
@@ -41,30 +41,9 @@ pub fn free_slots(begun: &[Stage]) -> Option<usize> {
 }
 
 /// Those of these VirtualMachines whose guests are not ready, for [`Stage::with_guest`].
-pub fn booting(vms: Vec<Value>) -> BTreeSet<VmRef> {
-    let machines = vms
-        .into_iter()
-        .filter_map(|it| serde_json::from_value::<Machine>(it).ok());
+pub fn booting<'a>(vms: impl Iterator<Item = &'a Value>) -> BTreeSet<VmRef> {
+    let machines = vms.filter_map(|vm| Machine::deserialize(vm).ok());
     machines.filter_map(|it| it.booting().cloned()).collect()
-}
-
-/// Fails if the hub would refuse a group of this name. A command creates its group only after it has restarted the VMs.
-pub fn check_group_name(name: &str) -> Result<(), String> {
-    if names::fits_label(name) {
-        return Ok(());
-    }
-    Err(format!(
-        "The name of a group has at most {} characters, and this one has {}.",
-        names::LABEL_LIMIT,
-        name.len()
-    ))
-}
-
-/// Fails with the sentence by which the hub would refuse the rule.
-pub fn check(rule: &Rule) -> Result<(), String> {
-    Settings::parse(rule, None)
-        .map(drop)
-        .map_err(|(_, why)| why)
 }
 
 /// The spec of a new group with this rule. Merged into a group that has the rule `old`, it replaces that.
@@ -97,6 +76,14 @@ pub fn restarts(rule: &Rule) -> String {
         ),
         _ => "No running VM is restarted. Each is protected when its owner stops it.".into(),
     }
+}
+
+/// The start order of a rule, as a sentence.
+pub fn start_order(rule: &Rule) -> Option<String> {
+    (!rule.start_order.is_empty()).then(|| {
+        let waves = rule.start_order.join(", then ");
+        format!("The VMs start in this order: {waves}, then all others.")
+    })
 }
 
 /// The counts of a rule: `37 of 200 VMs protected; 16 joining, 145 waiting, 2 refused`.

@@ -1,15 +1,18 @@
 //! Sorts the selected VMs by what is left to do for them.
 
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use farshore_common::{Seen, meta, object};
+use farshore_common::{Seen, meta, object, words};
+use farshore_site_recovery_api::meta::labels::TEST_FAILOVER;
 use farshore_site_recovery_api::protection_group::ProtectionGroupSpec;
 use farshore_site_recovery_api::rule::{Rule, RuleStatus, reasons};
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef};
 use farshore_site_recovery_core::explain::symptom;
 use farshore_site_recovery_core::rule::machine::Machine;
 use farshore_site_recovery_core::rule::pace::Stage;
+use farshore_site_recovery_core::rule::selector::Selector;
 use farshore_site_recovery_core::rule::{Observed, decide};
 use jiff::Timestamp;
 use serde::Deserialize;
@@ -17,7 +20,6 @@ use serde_json::{Value, json};
 
 use super::preview::Preview;
 use crate::board::{is_in, is_replica};
-use crate::unprotected::is_workload;
 
 const REPLICA: &str = "It is a test VM, a restored copy, or a standby that was kept.";
 /// The reasons for which a rule begins no VM.
@@ -53,22 +55,73 @@ pub struct Zone<'a> {
 
 impl Zone<'_> {
     /// For the VirtualMachines of the source that match now.
-    pub fn sort(&self, vms: &[Value]) -> Sorted {
-        self.sort_each(vms.iter().map(|vm| (VmRef::of(vm), is_replica(vm))))
+    pub fn sort(&self, vms: &[impl Borrow<Value>]) -> Sorted {
+        let vms = vms.iter().map(Borrow::<Value>::borrow);
+        let mut all = self.sort_each(vms.clone().map(|vm| (VmRef::of(vm), is_replica(vm))));
+        self.warn_of_other_rules(&mut all, vms);
+        all
     }
 
-    /// For VMs by name, among `all` of the source. Only its name selects a restored copy.
-    pub fn sort_named(&self, named: &[VmRef], all: &[Value]) -> Sorted {
-        let others = all.iter().filter(|vm| !is_workload(vm));
-        let others = BTreeSet::from_iter(others.map(|vm| VmRef::of(vm)));
-        self.sort_each(named.iter().map(|vm| (vm.clone(), others.contains(vm))))
+    /// For VMs by name, among `all` of the source. Only its name selects a restored copy, or a standby that was kept.
+    pub fn sort_named(&self, named: &[VmRef], all: &[impl Borrow<Value>]) -> Sorted {
+        let all = all.iter().map(Borrow::<Value>::borrow);
+        let tests = all
+            .clone()
+            .filter(|vm| !object::label(*vm, TEST_FAILOVER).is_empty());
+        let tests = BTreeSet::from_iter(tests.map(|vm| VmRef::of(vm)));
+        let mut sorted = self.sort_each(named.iter().map(|vm| (vm.clone(), tests.contains(vm))));
+        if self.group.is_some() {
+            self.warn_of_other_rules(&mut sorted, all);
+        }
+        sorted
+    }
+
+    /// A rule has no claim on a VM that waits for its turn, its window or its stop.
+    fn warn_of_other_rules<'v>(
+        &self,
+        sorted: &mut Sorted,
+        vms: impl Iterator<Item = &'v Value> + Clone,
+    ) {
+        let new = BTreeSet::from_iter(&sorted.new);
+        for other in self.groups {
+            let name = meta::name(&other.metadata);
+            let Some(rule) = &other.spec.rule else {
+                continue;
+            };
+            let Ok(selector) = Selector::parse(rule.selector.as_deref().unwrap_or_default()) else {
+                continue;
+            };
+            if self.group == Some(name) {
+                continue;
+            }
+            let is_selected = |vm: &&Value| {
+                rule.namespaces
+                    .iter()
+                    .any(|namespace| namespace == object::namespace(*vm))
+                    && selector.matches(&object::labels(*vm))
+            };
+            let selected = vms.clone().filter(is_selected).map(|vm| VmRef::of(vm));
+            let taken = Vec::from_iter(selected.filter(|vm| new.contains(vm)));
+            if !taken.is_empty() {
+                sorted.cautions.push(format!(
+                    "This takes {} before the rule of group {name}, which matches too and has not begun yet. That rule's restart policy then does not apply.",
+                    words::list_by(&taken, VmRef::to_string)
+                ));
+            }
+        }
     }
 
     fn sort_each(&self, vms: impl Iterator<Item = (VmRef, bool)>) -> Sorted {
         let mut all = Sorted::default();
+        let requests = BTreeMap::from_iter(
+            self.requests
+                .iter()
+                .rev()
+                .map(|request| (request.vm(), request)),
+        );
         for (vm, is_left_out) in vms {
             all.preview.matching += 1;
-            match self.requests.iter().find(|it| it.vm() == vm) {
+            match requests.get(&vm) {
                 Some(request) => self.add_requested(&mut all, request),
                 None if is_left_out => all.preview.refuse(&vm.to_string(), REPLICA),
                 None => all.new.push(vm),
@@ -111,18 +164,24 @@ impl Zone<'_> {
     pub fn sort_by_rule(
         &self,
         rule: &Rule,
-        vms: &BTreeMap<String, Vec<Value>>,
+        vms: &BTreeMap<String, Vec<impl Borrow<Value>>>,
         now: Timestamp,
     ) -> Sorted {
         let mut all = Sorted::default();
         let mut seen = self.observed(rule);
-        let mut refused = BTreeSet::new();
+        let mut refused = BTreeSet::<VmRef>::new();
+        let mut machines = BTreeMap::<&String, Vec<(VmRef, Arc<Machine>)>>::new();
+        for (cluster, vms) in vms {
+            let parse =
+                |vm: &Value| Some((VmRef::of(vm), Arc::new(Machine::deserialize(vm).ok()?)));
+            let vms = vms.iter().map(Borrow::<Value>::borrow);
+            machines.insert(cluster, vms.filter_map(parse).collect());
+        }
         // A status names only the first refusals, so the rule is asked again without those VMs.
         let status = loop {
-            for (cluster, vms) in vms {
-                let left = vms.iter().filter(|vm| !refused.contains(&VmRef::of(*vm)));
-                let left = left.filter_map(|vm| Machine::deserialize(vm).ok());
-                let left = Seen::Present(left.map(Arc::new).collect());
+            for (&cluster, machines) in &machines {
+                let left = machines.iter().filter(|(vm, _)| !refused.contains(vm));
+                let left = Seen::Present(left.map(|(_, machine)| machine.clone()).collect());
                 seen.machines.insert(cluster.clone(), left);
             }
             let status = decide(&seen, now).status.unwrap_or_default();
@@ -147,7 +206,9 @@ impl Zone<'_> {
             }
         }
         let requested = BTreeSet::from_iter(self.requests.iter().map(ProtectionRequest::vm));
-        for found in vms.get(self.source).into_iter().flatten() {
+        let on_source = vms.get(self.source).into_iter().flatten();
+        let on_source = on_source.map(Borrow::<Value>::borrow);
+        for found in on_source.clone() {
             let vm = VmRef::of(found);
             if refused.contains(&vm) || requested.contains(&vm) || object::is_deleted(found) {
                 continue;
@@ -159,6 +220,7 @@ impl Zone<'_> {
                 all.new.push(vm);
             }
         }
+        self.warn_of_other_rules(&mut all, on_source);
         let accepted = usize::try_from(status.matched).unwrap_or_default();
         all.preview.requested = accepted.saturating_sub(all.new.len());
         all.preview.matching = refused.len() + all.preview.requested + all.new.len();

@@ -10,6 +10,7 @@ pub mod offered;
 pub mod outage;
 mod points;
 mod proposal;
+pub mod protect;
 pub mod request;
 pub mod restore;
 pub mod run;
@@ -26,6 +27,10 @@ pub use proposal::{Blocker, BlockerKind, Proposal, WorkloadSteps, Write};
 /// What a user wants.
 #[derive(Clone, Debug)]
 pub enum Intent {
+    ProtectNamespaces(protect::namespaces::ProtectNamespaces),
+    ProtectPlacement(protect::placement::ProtectPlacement),
+    /// The instance or application with this id.
+    Unprotect(String),
     Failover(failover::Failover),
     Operate(workload::instance::Operate),
     Run(run::NewRun),
@@ -39,6 +44,9 @@ pub enum Intent {
 /// What it would do now, and the writes that ask for it.
 pub fn propose(cx: &Context, intent: &Intent) -> Proposal {
     match intent {
+        Intent::ProtectNamespaces(asked) => protect::namespaces::propose(cx, asked),
+        Intent::ProtectPlacement(asked) => protect::placement::propose(cx, asked),
+        Intent::Unprotect(id) => protect::unprotect::propose(cx, id),
         Intent::Failover(asked) => failover::propose(cx, asked),
         Intent::Operate(asked) => failover::operate(cx, asked),
         Intent::Run(asked) => run::propose(cx, asked),

@@ -1,4 +1,4 @@
-//! `kubectl dr protect -l` and `--all`: protects the VMs of a namespace that match now. It keeps no state, so repeating it
+//! `kubectl dr protect -l` and `--all`: protects the VMs of some namespaces that match now. It keeps no state, so repeating it
 //! continues. With `--follow`, it stores a rule on the group instead, and the zone's manager does the work.
 
 mod bar;
@@ -6,141 +6,113 @@ mod pace;
 mod preview;
 mod rule;
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_common::words;
-use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, VmRef};
+use farshore_common::{meta, words};
+use farshore_site_recovery_api::VmRef;
+use farshore_workloads::board::rows::Engine;
 use farshore_workloads::fleet::Stage;
 use farshore_workloads::fleet::preview::Preview;
-use farshore_workloads::fleet::sort::{Sorted, Zone};
-use kube::ResourceExt;
-use serde_json::Value;
+use farshore_workloads::fleet::sort::Sorted;
+use farshore_workloads::propose::protect::group::check_joining;
+use farshore_workloads::propose::protect::overlap;
+use farshore_workloads::propose::protect::rule::active_cluster;
+use farshore_workloads::propose::protect::vms::Selection;
 
 pub use self::rule::RuleOptions;
 use super::context::Context;
-use super::object::Kind;
-use super::overlap;
-use crate::cluster::host;
 use crate::commands::group::Members;
 use crate::commands::protect::{Protect, ProtectOptions};
-use crate::commands::session::{Hub, Session, unreadable};
+use crate::commands::protect_plan::{self, refusal};
+use crate::commands::session::{Hub, Session};
 use crate::exit::Exit;
-use crate::{output, rest, zone_state};
+use crate::output;
 
-/// The site evaluates the selector, so it means exactly what it does to kubectl.
-async fn matching(
-    session: &Session,
-    source: &str,
-    namespace: &str,
-    selector: Option<&str>,
-) -> anyhow::Result<Vec<Value>> {
-    session.peer_of(source)?;
-    let failed = |cause| unreadable(source, &cause);
-    let site = session.site(source).await.map_err(failed)?;
-    let query = form_urlencoded::Serializer::new(String::new())
-        .append_pair("labelSelector", selector.unwrap_or_default())
-        .finish();
-    let path = format!("/apis/kubevirt.io/v1/namespaces/{namespace}/virtualmachines?{query}");
-    let listed = zone_state::bounded(async {
-        match rest::list(&site, &path).await {
-            Err(kube::Error::Api(status)) if status.code == 400 => Ok(Err(status.message)),
-            listed => listed.map(Ok),
-        }
-    });
-    let listed = listed.await.map_err(failed)?;
-    listed.map_err(|why| Exit::Usage.because(format!("invalid selector: {why}")))
+/// Warns of the other engines in these namespaces. It is only advice: a user of one engine need not be allowed to read the others.
+pub async fn warn_of_other_engines(cx: &Context, namespaces: &[&str]) {
+    if let Ok(inventory) = cx.read().await {
+        let objects = &inventory.resources.objects;
+        cx.hub.warn(&overlap::warnings(
+            objects,
+            namespaces,
+            Engine::SiteRecovery,
+        ));
+    }
 }
 
 pub async fn protect(
     cx: &Context,
-    selector: Option<&str>,
+    (namespaces, selector): (&[String], Option<&str>),
     group: Option<&str>,
     rule: &RuleOptions,
     mut options: ProtectOptions,
 ) -> anyhow::Result<()> {
-    let missing = || Exit::Usage.because("-l and --all take the VMs of one namespace; add -n");
-    let namespace = cx.scope.namespace().ok_or_else(missing)?;
-    let rule = rule.rule(namespace, selector, &options)?;
+    let all = namespaces
+        .iter()
+        .map(String::as_str)
+        .chain(cx.scope.namespace());
+    let namespaces = Vec::from_iter(BTreeSet::from_iter(all).into_iter().map(String::from));
+    if namespaces.is_empty() {
+        return Err(
+            Exit::Usage.because("-l and --all need the VMs' namespaces; add -n or --namespaces")
+        );
+    }
     let mut globals = cx.scope.globals(&cx.hub.access());
     globals.namespace = None;
     let session = Hub::connect(globals).await?.session().await?;
-    let requests: Vec<ProtectionRequest> = session.list().await?;
-    let groups: Vec<ProtectionGroup> = session.list().await?;
-    if rule.is_some() {
-        options.source = rule::source(&groups, group, options.source.take())?;
-    }
+    let zone = protect_plan::zone_objects(&session).await?;
+    let stored = group.and_then(|name| meta::named(&zone.groups, name));
+    let mut storing = None;
+    let selection = match rule.intent(group, stored, (&namespaces, selector), &options) {
+        Some(intent) => {
+            let proposal = intent.propose(&zone.zone, stored);
+            protect_plan::check(&session, &proposal)?;
+            let active = stored.and_then(active_cluster).map(String::from);
+            options.source = active.or(intent.rule.source_cluster.clone());
+            storing = Some(proposal);
+            Selection::Rule(intent.rule)
+        }
+        None => Selection::Matching {
+            namespaces,
+            selector: selector.map(Into::into),
+        },
+    };
     options.online = true;
     let mut protect = Protect {
         vms: Vec::new(),
         options,
         asks: true,
     };
-    let source = protect.source(&session).to_owned();
-    let vms = matching(&session, &source, namespace, selector).await?;
-    if vms.is_empty() {
-        let why = format!(
-            "no VM matches in namespace {namespace} on {source}. Run: {}",
-            words::kubectl(&source, namespace, "get vm --show-labels")
-        );
-        // A rule may come before its VMs.
-        anyhow::ensure!(rule.is_some(), "{why}");
-        session.warn(&[why]);
-    }
-    let zone = Zone {
-        zone: &session.zone,
-        requests: &requests,
-        groups: &groups,
-        source: &source,
-        group,
-    };
+    let mut asked = protect.asked(&session, selection);
+    asked.group = group.map(Into::into);
+    let sites = protect_plan::sites(&session).await;
+    let survey = protect_plan::survey(&session, &sites, &zone, &asked).await?;
     let Sorted {
         new,
         begun,
         mut joining,
         cautions,
         mut preview,
-    } = match &rule {
-        Some(rule) => {
-            let mut all = BTreeMap::from([(source.clone(), vms)]);
-            let peer = session.peer_of(&source)?;
-            if let Ok(vms) = matching(&session, peer, namespace, selector).await {
-                all.insert(peer.into(), vms);
-            }
-            zone.sort_by_rule(rule, &all, host::clock().now())
-        }
-        None => zone.sort(&vms),
-    };
+    } = survey.sorted;
+    // A rule may come before its VMs.
+    if preview.matching == 0 && storing.is_none() {
+        anyhow::bail!("{}", cautions.join(" "));
+    }
     session.warn(&cautions);
-
+    preview.add(&survey.plans, &survey.link);
+    let accepted = BTreeSet::from_iter(preview.new.iter().cloned());
     protect.vms = new;
-    let (mut plans, link) = protect.observe(&session, &requests).await?;
-    protect.validate(&session, &requests, &mut plans).await?;
-    preview.add(&plans, &link);
-    protect
-        .vms
-        .retain(|vm| preview.new.contains(&vm.to_string()));
+    protect.vms.retain(|vm| accepted.contains(&vm.to_string()));
     joining.extend_from_slice(&protect.vms);
-    // Only advice: a user of one engine need not be allowed to read the others.
-    if let Ok(inventory) = cx.read().await {
-        session.warn(&overlap::warnings(
-            &inventory,
-            namespace,
-            Kind::ProtectionRequest,
-        ));
+    warn_of_other_engines(cx, &asked.namespaces()).await;
+    if let Some(proposal) = storing {
+        return rule::store(&session, proposal, stored, &preview, &protect.options).await;
     }
-    if let (Some(group), Some(rule)) = (group, &preview.rule) {
-        return rule::store(&session, group, rule, &preview, &protect.options).await;
-    }
-    let mut exists = false;
+    let exists = stored.is_some();
     if let Some(group) = group {
-        let command = |words: &str| session.command(words);
-        if let Some(why) =
-            overlap::with_groups(&groups, &requests, group, &joining, &source, command)
-        {
-            return Err(Exit::Refused.because(format!("{why}. Nothing was changed")));
-        }
-        exists = groups.iter().any(|it| it.name_any() == group);
+        check_joining(&zone, group, &joining, &asked.source)
+            .map_err(|why| refusal(&session, &why))?;
         // A member that is not protected yet would keep the others from failing over.
         protect.options.waiting.wait |= exists;
     }
@@ -156,7 +128,7 @@ pub async fn protect(
         let question = format!("Protect {count}? Each that runs is restarted.");
         session.ask(&protect.options.confirmation, &question)?;
     }
-    let ended = pace::run(&session, &protect, &begun).await?;
+    let ended = pace::run(&session, &sites, &protect, &begun).await?;
     let (failed, good): (Vec<_>, Vec<_>) =
         ended.iter().partition(|it| Stage::of(it) == Stage::Failed);
     let outcome = protect.options.waiting.outcome("protected", "requested");

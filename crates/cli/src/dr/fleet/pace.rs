@@ -3,8 +3,11 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
+use farshore_client::protect::Sites;
 use farshore_site_recovery_api::{ProtectionRequest, VmRef};
+use farshore_site_recovery_core::kinds::VM;
 use farshore_workloads::fleet::{self, Stage, free_slots};
+use farshore_workloads::site_lists::{Listing, SiteLists};
 
 use super::bar::Bar;
 use crate::cluster::host;
@@ -19,10 +22,14 @@ const NEXT: &str = "The VMs that were begun continue. To protect the others and 
 /// last exists, or with `--wait` when all have ended.
 pub async fn run(
     session: &Session,
+    sites: &Sites,
     protect: &Protect,
     begun: &[VmRef],
 ) -> anyhow::Result<Vec<ProtectionRequest>> {
     let own = BTreeSet::from_iter(begun.iter().chain(&protect.vms).cloned());
+    let namespaces = Vec::from_iter(BTreeSet::from_iter(
+        own.iter().map(|vm| vm.namespace.as_str()),
+    ));
     // A VM gets one request, so that deleting it withdraws the VM.
     let next = Cell::new(0_usize);
     let (waiting, bar) = (protect.options.waiting, Bar::new());
@@ -32,11 +39,14 @@ pub async fn run(
         let mut all = found.clone();
         found.retain(|request| own.contains(&request.vm()));
         let booting = match protect.vms.get(next.get()) {
-            Some(vm) if free_slots(&stages(&found)) != Some(0) => {
-                let source = protect.source(session);
-                let listed = super::matching(session, source, &vm.namespace, None).await;
+            Some(_) if free_slots(&stages(&found)) != Some(0) => {
+                let (source, mut lists) = (protect.source(session), SiteLists::default());
+                sites
+                    .list(&mut lists, Listing::within(source, VM, &namespaces))
+                    .await;
                 // A guest that cannot be seen is not taken for ready.
-                listed.map_or_else(|_| own.clone(), fleet::booting)
+                let listed = lists.index(source, VM);
+                listed.map_or_else(|_| own.clone(), |vms| fleet::booting(vms.into_values()))
             }
             _ => BTreeSet::new(),
         };

@@ -25,6 +25,7 @@ pub fn text(preview: &Preview, is_brief: bool) -> String {
             fleet::selection(rule)
         )));
         lines.push(text::line(&format!("- {}", fleet::restarts(rule))));
+        lines.extend(fleet::start_order(rule).map(|order| text::line(&format!("- {order}"))));
     }
     if preview.restarts > 0 && restart == Restart::AtNextStop {
         lines.push(format!(

@@ -3,23 +3,25 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
+use farshore_client::protect::try_writes;
 use farshore_common::{text, words};
 use farshore_site_recovery_api::rule::{Restart, Rule, RuleStatus, Window, reasons};
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest};
+use farshore_workloads::fleet;
 use farshore_workloads::fleet::preview::Preview;
-use farshore_workloads::{fleet, git};
+use farshore_workloads::propose::Proposal;
+use farshore_workloads::propose::protect::rule::{SetRule, active_cluster, keep_unset};
 use kube::ResourceExt;
-use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::super::proposal::manifest;
 use super::bar::Bar;
 use crate::commands::group::{is_ready, trouble};
 use crate::commands::protect::ProtectOptions;
+use crate::commands::protect_plan;
 use crate::commands::session::{Session, title};
 use crate::exit::Exit;
+use crate::output;
 use crate::wait::{Limit, Progress};
-use crate::{output, rest};
 
 const HEADING: &str = "Rules (Site Recovery)";
 /// The requests only move the bar, and a wait can last for days.
@@ -42,6 +44,12 @@ pub struct RuleOptions {
     /// The most VMs that the rule restarts at a time [default: 4]
     #[arg(long, value_name = "N", requires = "follow", value_parser = clap::value_parser!(i32).range(1..=100), help_heading = HEADING)]
     max_restarts: Option<i32>,
+    /// The labels of the VMs that start first, such as tier=db; repeat the flag for each later wave. All others start last
+    #[arg(long, value_name = "SELECTOR", requires = "follow", help_heading = HEADING)]
+    start_order: Vec<String>,
+    /// Replace the group's rule even if that selects other VMs, and drop its start order
+    #[arg(long, requires = "follow", help_heading = HEADING)]
+    replace: bool,
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]
@@ -56,16 +64,18 @@ enum When {
 
 impl RuleOptions {
     /// None without `--follow`.
-    pub(super) fn rule(
+    pub(super) fn intent(
         &self,
-        namespace: &str,
-        selector: Option<&str>,
+        group: Option<&str>,
+        stored: Option<&ProtectionGroup>,
+        (namespaces, selector): (&[String], Option<&str>),
         options: &ProtectOptions,
-    ) -> anyhow::Result<Option<Rule>> {
+    ) -> Option<SetRule> {
         if !self.follow {
-            return Ok(None);
+            return None;
         }
-        let mut rule = Rule::new(vec![namespace.into()], selector.map(Into::into));
+        let mut rule = Rule::new(namespaces.to_vec(), selector.map(Into::into));
+        rule.start_order.clone_from(&self.start_order);
         rule.restart = self.restart.map(|when| match when {
             When::Now => Restart::Now,
             When::Window => Restart::InWindow,
@@ -76,77 +86,62 @@ impl RuleOptions {
         rule.max_concurrent_restarts = self.max_restarts;
         rule.source_cluster.clone_from(&options.source);
         rule.copy_dependencies = options.no_copy_dependencies.then_some(false);
-        fleet::check(&rule).map_err(|why| Exit::Usage.because(why))?;
-        Ok(Some(rule))
-    }
-}
-
-/// The cluster on which the rule would protect VMs, unless that is the default.
-pub(super) fn source(
-    groups: &[ProtectionGroup],
-    name: Option<&str>,
-    typed: Option<String>,
-) -> anyhow::Result<Option<String>> {
-    let group = groups
-        .iter()
-        .find(|it| it.metadata.name.as_deref() == name && !it.spec.members.is_empty());
-    match (group.and_then(|it| it.status.as_ref()?.active_cluster.clone()), typed) {
-        (Some(active), Some(typed)) if active != typed => Err(Exit::Refused.because(format!(
-            "the group is active on {active}, so its rule protects the VMs there. Omit --source, or choose another group"
-        ))),
-        (active, typed) => Ok(active.or(typed)),
+        if let Some(stored) = stored
+            && let Some(old) = &stored.spec.rule
+            && !self.replace
+        {
+            keep_unset(&mut rule, old);
+            if active_cluster(stored).is_none() && rule.source_cluster.is_none() {
+                rule.source_cluster.clone_from(&old.source_cluster);
+            }
+        }
+        Some(SetRule {
+            group: group?.into(),
+            rule,
+            replaces: self.replace,
+        })
     }
 }
 
 pub(super) async fn store(
     session: &Session,
-    name: &str,
-    rule: &Rule,
+    mut proposal: Proposal,
+    stored: Option<&ProtectionGroup>,
     preview: &Preview,
     options: &ProtectOptions,
 ) -> anyhow::Result<()> {
-    let found: Option<ProtectionGroup> = session.get_opt(name).await?;
-    let old = found.as_ref().and_then(|it| it.spec.rule.as_ref());
-    let tool = found.as_ref().and_then(|it| git::manager(&it.metadata));
-    if let Some(tool) = tool.filter(|_| old != Some(rule)) {
-        return Err(Exit::Refused.because(text::line(&format!(
-            "{tool} manages group {name}, and would undo this change. Change spec.rule in the group's source instead"
-        ))));
-    }
-    let spec = fleet::spec(rule, old);
-    if old != Some(rule) {
-        session.warn(&ask_hub(session, name, found.is_some(), &spec).await?);
-    }
+    try_writes(&session.cluster.client, &mut proposal).await;
+    protect_plan::check(session, &proposal)?;
     let mut text = super::preview::text(preview, session.is_brief());
-    if let Some(old) = old.filter(|old| *old != rule) {
-        let line = format!(
-            "- Warning: this replaces the rule for {}. By that rule: {}",
-            fleet::selection(old),
-            fleet::restarts(old)
-        );
-        text = format!("{text}\n{}", text::line(&line));
+    for warning in &proposal.warnings {
+        text += &format!("\n- Warning: {}", text::line(warning));
     }
     if options.dry_run {
         session.print(preview, &format!("{text}\nNothing was changed."))?;
         return super::refused(preview, "This was a dry run");
     }
     output::note(&session.in_context(&text));
-    let question = format!("Store this rule on group {name}? {}", fleet::restarts(rule));
-    let (group, what) = match &found {
-        Some(group) if old == Some(rule) => (group.clone(), "unchanged"),
-        Some(group) => {
-            session.ask(&options.confirmation, &question)?;
-            (session.set(group, spec).await?, "changed")
-        }
-        None => {
-            session.ask(&options.confirmation, &question)?;
-            (
-                session.create(json!({ "name": name }), spec).await?,
-                "created",
-            )
+    let (group, what) = match stored {
+        Some(group) if proposal.writes.is_empty() => (group.clone(), "unchanged"),
+        _ => {
+            let restarts = preview
+                .rule
+                .as_ref()
+                .map(fleet::restarts)
+                .unwrap_or_default();
+            session.ask(
+                &options.confirmation,
+                &format!("{}? {restarts}", proposal.title),
+            )?;
+            let what = if stored.is_some() {
+                "changed"
+            } else {
+                "created"
+            };
+            (protect_plan::write_group(session, &proposal).await?, what)
         }
     };
-    let show = format!("group show {name}");
+    let show = format!("group show {}", group.name_any());
     if !options.waiting.wait {
         session.done(&group, what)?;
         output::note(&format!(
@@ -170,22 +165,6 @@ pub(super) async fn store(
         ));
     }
     Ok(())
-}
-
-/// The hub's warnings for storing this spec, or its refusal. Nothing is stored.
-async fn ask_hub(
-    session: &Session,
-    name: &str,
-    exists: bool,
-    spec: &Value,
-) -> kube::Result<Vec<String>> {
-    let metadata = json!({ "namespace": session.namespace, "name": name });
-    let group = manifest::<ProtectionGroup>(metadata, spec.clone());
-    let client = &session.cluster.client;
-    match exists {
-        true => rest::patch_warnings(client, &rest::path_of(&group), &group).await,
-        false => rest::warnings(client, &rest::collection_of(&group), &group).await,
-    }
 }
 
 /// Until no VM is joining or waiting and the group can fail over, or until the rule cannot go on by itself.

@@ -1,19 +1,20 @@
 //! The preview for any number of VMs: totals, times and exceptions.
 
-use farshore_site_recovery_api::rule::Rule;
+use farshore_client::protect::try_writes;
+use farshore_common::meta;
 use farshore_site_recovery_core::protection::SIDE_EFFECTS;
-use farshore_workloads::fleet;
+use farshore_workloads::board::rows::Engine;
 use farshore_workloads::fleet::preview::ByMessage;
+use farshore_workloads::propose::protect::overlap;
+use farshore_workloads::propose::protect::survey::Survey;
+use farshore_workloads::propose::protect::vms::{Selection, missing_module};
+use farshore_workloads::propose::{Blocker, BlockerKind};
 use farshore_workloads::response_types;
-use http::StatusCode;
-use kube::ResourceExt;
 
-use super::rule::{self, NewRule};
 use super::selection::VmSelection;
-use super::survey::{Survey, Zone};
-use super::{find_group, group_exists, too_many};
+use super::{check_named, survey};
 use crate::api::Call;
-use crate::error::{ApiError, Result};
+use crate::error::Result;
 
 response_types! {
     /// What protecting the VMs would do if it started now.
@@ -21,6 +22,8 @@ response_types! {
     pub struct ProtectionPreview {
         /// Why it would be refused as a whole.
         blockers: Vec<String>,
+        /// The blockers, each with the input that it is about.
+        problems: Vec<Blocker>,
         cautions: Vec<String>,
         /// Null if the cluster cannot be read.
         totals: Option<ProtectionTotals>,
@@ -59,95 +62,73 @@ response_types! {
 }
 
 pub async fn of(call: Call, asked: VmSelection) -> Result<ProtectionPreview> {
-    let named = asked.named()?;
-    let zone = Zone::read(&call).await?;
+    let mut intent = asked.intent()?;
+    let zone = survey::zone_objects(&call).await?;
     let mut preview = ProtectionPreview {
         side_effects: SIDE_EFFECTS.map(String::from).into(),
         ..ProtectionPreview::default()
     };
-    let rule = preview.check_group(&call, &zone, &asked).await?;
-    preview.blockers.extend(zone.missing_module());
-    match zone.survey(&call, &asked, &named, rule.as_ref()).await {
-        Ok(mut survey) => {
-            preview.cautions.extend(survey.validate(&call).await);
-            preview.add(survey, &zone, &asked);
+    match (&asked.group, asked.rule()) {
+        (Some(group), Some(rule)) => {
+            let stored = meta::named(&zone.groups, group);
+            let rule = rule.intent(group, stored);
+            let mut proposal = rule.propose(&zone.zone, stored);
+            try_writes(&call.hub().client, &mut proposal).await;
+            preview.cautions = proposal.warnings;
+            preview.problems = proposal.blockers;
+            if preview
+                .problems
+                .iter()
+                .any(|problem| problem.kind == BlockerKind::Invalid)
+            {
+                return Ok(preview.with_blockers());
+            }
+            intent.selection = Selection::Rule(rule.rule);
         }
-        Err(error) if error.is(StatusCode::BAD_REQUEST) => return Err(error),
-        // A user may protect VMs without the permission to read the cluster's Secret.
-        Err(error) => {
-            let why = format!("No preview is available. {}", error.message);
-            preview.cautions.push(why);
+        (None, _) => preview
+            .cautions
+            .push("A VM can fail over only once it is in a group.".into()),
+        _ => {}
+    }
+    preview
+        .problems
+        .extend(missing_module(&zone.zone).map(Blocker::conflict));
+    match Box::pin(survey::run(&call, &zone, &intent)).await? {
+        Ok(survey) => preview.add(survey),
+        Err(why) => {
+            preview
+                .cautions
+                .push(format!("No preview is available. {why}"));
             preview.vms = asked.vms.clone();
         }
     }
-    if asked.restart.is_none() {
-        let none = || "There is no VM to protect.".to_owned();
-        let why = too_many(preview.vms.len(), &zone.requests);
-        let why = preview.vms.is_empty().then(none).or(why);
-        preview.blockers.extend(why);
+    if let Ok(snapshot) = call.snapshot().await {
+        let others = overlap::warnings(
+            &snapshot.objects,
+            &intent.namespaces(),
+            Engine::SiteRecovery,
+        );
+        preview.cautions.extend(others);
     }
-    Ok(preview)
+    if asked.restart.is_none() {
+        let checked = check_named(&zone, &preview.vms, asked.group.as_deref());
+        preview.problems.extend(checked.err());
+    }
+    Ok(preview.with_blockers())
 }
 
 impl ProtectionPreview {
-    /// Checks the group and its rule. Returns the rule that it would have, if one is asked for.
-    async fn check_group(
-        &mut self,
-        call: &Call,
-        zone: &Zone,
-        asked: &VmSelection,
-    ) -> Result<Option<Rule>> {
-        let Some(name) = &asked.group else {
-            if asked.restart.is_some() {
-                return Err(ApiError::invalid("group: is required with restart."));
-            }
-            let why = "A VM can fail over only once it is in a group.";
-            self.cautions.push(why.into());
-            return Ok(None);
-        };
-        let group = find_group(call, name).await?;
-        let Some(restart) = asked.restart else {
-            self.blockers.extend(fleet::check_group_name(name).err());
-            self.blockers.extend(group.map(|_| group_exists(name)));
-            return Ok(None);
-        };
-        let new = NewRule {
-            namespaces: asked.namespaces.clone(),
-            selector: asked.selector.clone(),
-            source_cluster: asked.source_cluster.clone(),
-            restart,
-            window: asked.window.clone(),
-            copy_dependencies: asked.copy_dependencies,
-        };
-        match rule::check(call, name, group.as_ref(), &new).await {
-            Ok(warnings) => self.cautions.extend(warnings),
-            Err(refusal) if refusal.code < 500 => self.blockers.push(refusal.message),
-            Err(error) => return Err(error),
-        }
-        // The rule follows its group, so it would take other VMs than those of this preview.
-        let own = zone.groups.iter().find(|it| it.name_any() == *name);
-        let active = own.and_then(|it| it.status.as_ref()?.active_cluster.as_ref());
-        if let Some(active) = active.filter(|it| **it != asked.source_cluster) {
-            self.blockers.push(format!(
-                "Group {name} is active on {active}. Choose that cluster, or another group."
-            ));
-        }
-        let mut whole = new.rule()?;
-        let Some(old) = group.and_then(|it| it.spec.rule) else {
-            return Ok(Some(whole));
-        };
-        if (&old.namespaces, &old.selector) != (&new.namespaces, &new.selector) {
-            self.cautions.push(format!(
-                "This replaces the rule of group {name}, for {}. Its members stay.",
-                fleet::selection(&old)
-            ));
-        }
-        whole.max_concurrent_restarts = old.max_concurrent_restarts;
-        Ok(Some(whole))
+    fn with_blockers(mut self) -> Self {
+        self.blockers = self
+            .problems
+            .iter()
+            .map(|problem| problem.message.clone())
+            .collect();
+        self
     }
 
-    fn add(&mut self, survey: Survey, zone: &Zone, asked: &VmSelection) {
-        let link = zone.link(&asked.source_cluster, survey.requests.first());
+    fn add(&mut self, survey: Survey) {
+        let link = survey.link;
         let mut found = survey.sorted.preview;
         for vm in &survey.sorted.joining {
             let why = "It is protected already. Add it to the group afterwards.";

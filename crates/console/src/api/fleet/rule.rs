@@ -1,19 +1,18 @@
 //! The rule of a group, by which the zone manager protects VMs and makes them members.
 
-use farshore_client::rest;
-use farshore_common::meta;
 use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_api::rule::{Restart, Rule, RuleStatus, Window};
-use farshore_workloads::{git, response_types};
+use farshore_workloads::propose::protect::rule::{self as propose, SetRule, keep_unset};
+use farshore_workloads::response_types;
+use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::find_group;
-use crate::api::Call;
+use super::survey;
 use crate::api::endpoints::Written;
-use crate::error::{ApiError, Result};
-use crate::hub;
+use crate::api::{Call, operate};
+use crate::error::Result;
 
 /// The fields of `spec.rule` that the console sets. It refuses others: a misspelled selector would match every VM.
 #[derive(Deserialize, JsonSchema)]
@@ -29,6 +28,10 @@ pub struct NewRule {
     pub(super) window: Option<Window>,
     /// With false, the objects around the VMs are not copied to the standby.
     pub(super) copy_dependencies: Option<bool>,
+    /// Label selectors, in the order in which their VMs start. Without it, the rule keeps the order that it has.
+    pub(super) start_order: Option<Vec<String>>,
+    /// With false, it is refused if the group has a rule for other VMs.
+    pub(super) replace_rule: Option<bool>,
 }
 
 response_types! {
@@ -41,46 +44,26 @@ response_types! {
     }
 }
 
-/// The hub takes a null in a new object as an absent field.
-fn spec(rule: &NewRule) -> Value {
-    json!({"rule": {
-        "namespaces": rule.namespaces, "selector": rule.selector, "sourceCluster": rule.source_cluster,
-        "restart": rule.restart, "window": rule.window, "copyDependencies": rule.copy_dependencies,
-    }})
-}
-
 impl NewRule {
-    pub(super) fn rule(&self) -> Result<Rule> {
-        hub::parse(spec(self)["rule"].take())
+    /// `stored` is the group, if it exists.
+    pub(super) fn intent(self, group: &str, stored: Option<&ProtectionGroup>) -> SetRule {
+        let mut rule = Rule::new(self.namespaces, self.selector);
+        rule.source_cluster = Some(self.source_cluster);
+        rule.restart = Some(self.restart);
+        rule.window = self.window;
+        rule.copy_dependencies = self.copy_dependencies;
+        if let Some(old) = stored.and_then(|stored| stored.spec.rule.as_ref()) {
+            keep_unset(&mut rule, old);
+        }
+        if let Some(order) = self.start_order {
+            rule.start_order = order;
+        }
+        SetRule {
+            group: group.into(),
+            rule,
+            replaces: self.replace_rule != Some(false),
+        }
     }
-}
-
-fn ensure_not_from_git(group: &ProtectionGroup) -> Result<()> {
-    match git::manager(&group.metadata) {
-        Some(tool) => Err(ApiError::conflict(format!(
-            "{tool} manages group {}, and would undo this change. Change spec.rule in the group's source instead.",
-            meta::name(&group.metadata)
-        ))),
-        None => Ok(()),
-    }
-}
-
-/// The hub's warnings for the rule of the group with this name, or its refusal. Nothing is stored.
-pub(super) async fn check(
-    call: &Call,
-    name: &str,
-    group: Option<&ProtectionGroup>,
-    rule: &NewRule,
-) -> Result<Vec<String>> {
-    let (client, namespace) = (&call.hub().client, call.namespace());
-    let Some(group) = group else {
-        let new = json!({"metadata": {"name": name}, "spec": spec(rule)});
-        let path = hub::collection::<ProtectionGroup>(Some(&namespace))?;
-        return Ok(rest::warnings(client, &path, &hub::typed::<ProtectionGroup>(new)).await?);
-    };
-    ensure_not_from_git(group)?;
-    let path = hub::path::<ProtectionGroup>(&namespace, name)?;
-    Ok(rest::patch_warnings(client, &path, &json!({"spec": spec(rule)})).await?)
 }
 
 pub async fn get(call: Call) -> Result<GroupRule> {
@@ -93,24 +76,21 @@ pub async fn get(call: Call) -> Result<GroupRule> {
 
 /// Creates the group if it does not exist.
 pub async fn set(call: Call, asked: NewRule) -> Result<Written> {
-    let name = call.name("group");
-    match find_group(&call, name).await? {
-        Some(group) => change(&call, &group, spec(&asked)).await,
-        None => {
-            let metadata = json!({"name": name});
-            call.create::<ProtectionGroup>(metadata, spec(&asked)).await
-        }
+    let stored = match call.get::<ProtectionGroup>().await {
+        Err(error) if error.is(StatusCode::NOT_FOUND) => None,
+        found => Some(found?),
+    };
+    let intent = asked.intent(call.name("group"), stored.as_ref());
+    let proposal = intent.propose(&survey::zone(&call).await?, stored.as_ref());
+    let mut written = operate::send(&call, proposal).await?;
+    if written.is_empty() {
+        written.push(json!(stored));
     }
+    Ok(written)
 }
 
 /// The members stay.
 pub async fn remove(call: Call) -> Result<Written> {
     let group: ProtectionGroup = call.get().await?;
-    change(&call, &group, json!({"rule": null})).await
-}
-
-async fn change(call: &Call, group: &ProtectionGroup, spec: Value) -> Result<Written> {
-    ensure_not_from_git(group)?;
-    let patch = json!({"metadata": {"uid": group.metadata.uid}, "spec": spec});
-    call.patch::<ProtectionGroup>(patch).await
+    operate::send(&call, propose::remove(&group)).await
 }

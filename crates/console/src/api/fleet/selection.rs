@@ -1,18 +1,16 @@
 //! The VMs that a preview is for.
 
-use farshore_common::text::is_name;
 use farshore_site_recovery_api::protection_request::SyncMode;
 use farshore_site_recovery_api::rule::{Restart, Window};
-use farshore_site_recovery_api::zone_settings::annotations::VALIDATE;
-use farshore_site_recovery_api::{ProtectionRequest, VmRef};
+use farshore_workloads::fleet::check_selector;
+use farshore_workloads::propose::Blocker;
+use farshore_workloads::propose::protect::vms::{ProtectVms, Selection};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use serde_json::json;
 
-use super::vm_refs;
-use crate::api::protection::Protection;
+use super::rule::NewRule;
+use super::{request_options, vm_refs};
 use crate::error::{ApiError, Result};
-use crate::hub;
 
 /// The VMs to protect: either `vms`, or those of `namespaces` that match `selector`.
 #[derive(Deserialize, JsonSchema)]
@@ -29,6 +27,10 @@ pub struct VmSelection {
     /// Set for a rule, which needs `namespaces` and `group`.
     pub restart: Option<Restart>,
     pub window: Option<Window>,
+    /// Of a rule: label selectors, in the order in which their VMs start.
+    pub start_order: Option<Vec<String>>,
+    /// With false, a rule is refused if its group has one for other VMs.
+    pub replace_rule: Option<bool>,
     /// A rule always syncs online.
     pub sync_mode: SyncMode,
     /// With false, the objects around the VMs are not copied to the standby.
@@ -36,43 +38,46 @@ pub struct VmSelection {
 }
 
 impl VmSelection {
-    /// The VMs that it names; none if it selects by namespace.
-    pub fn named(&self) -> Result<Vec<VmRef>> {
+    /// Without its rule.
+    pub fn intent(&self) -> Result<ProtectVms> {
         if self.vms.is_empty() == self.namespaces.is_empty() {
             return Err(ApiError::invalid("Set exactly one of vms and namespaces."));
         }
-        if let Some(index) = self.namespaces.iter().position(|it| !is_name(it)) {
-            return Err(ApiError::invalid(format!(
-                "namespaces[{index}]: {:?} is not the name of a namespace.",
-                self.namespaces[index]
-            )));
+        if self.restart.is_some() && self.group.is_none() {
+            return Err(Blocker::invalid("group", "A rule needs a group.").into());
         }
-        if self.vms.is_empty() {
-            return Ok(Vec::new());
-        }
-        if self.restart.is_some() || self.selector.is_some() {
+        check_selector(self.selector.as_deref().unwrap_or_default())
+            .map_err(|why| Blocker::invalid("selector", format!("Shorten it: {why}.")))?;
+        let selection = if self.vms.is_empty() {
+            Selection::Matching {
+                namespaces: self.namespaces.clone(),
+                selector: self.selector.clone(),
+            }
+        } else if self.restart.is_some() || self.selector.is_some() {
             return Err(ApiError::invalid("restart and selector need namespaces."));
-        }
-        vm_refs(&self.vms)
-    }
-
-    pub fn mode(&self) -> SyncMode {
-        match self.restart {
-            Some(_) => SyncMode::Online,
-            None => self.sync_mode,
-        }
-    }
-
-    /// The request of a VM, for a dry run.
-    pub fn request(&self, vm: &VmRef) -> Result<ProtectionRequest> {
-        let one = Protection {
-            vm_namespace: vm.namespace.clone(),
-            vm_name: vm.name.clone(),
-            source_cluster: self.source_cluster.clone(),
-            sync_mode: self.mode(),
-            copy_dependencies: self.copy_dependencies,
+        } else {
+            Selection::Named(vm_refs(&self.vms)?)
         };
-        let metadata = json!({"generateName": "vm-", "annotations": {VALIDATE: "true"}});
-        hub::parse(json!({"metadata": metadata, "spec": one.spec()}))
+        let mut options = request_options(self.sync_mode, self.copy_dependencies);
+        options.online |= self.restart.is_some();
+        Ok(ProtectVms {
+            source: self.source_cluster.clone(),
+            selection,
+            group: self.group.clone(),
+            options,
+        })
+    }
+
+    pub fn rule(&self) -> Option<NewRule> {
+        Some(NewRule {
+            namespaces: self.namespaces.clone(),
+            selector: self.selector.clone(),
+            source_cluster: self.source_cluster.clone(),
+            restart: self.restart?,
+            window: self.window.clone(),
+            copy_dependencies: self.copy_dependencies,
+            start_order: self.start_order.clone(),
+            replace_rule: self.replace_rule,
+        })
     }
 }
