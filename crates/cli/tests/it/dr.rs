@@ -381,7 +381,7 @@ fn each_engine_recovers_from_a_lost_site(t: &Terminal) {
     says(&t.does("kubectl dr explain billing"), &["east"]);
     says(
         &t.exits(4, "kubectl dr failover database --type unplanned --yes"),
-        &["the target east of pg/database is unreachable"],
+        &["The target east of pg/database is unreachable"],
     );
 
     t.fault("east up");

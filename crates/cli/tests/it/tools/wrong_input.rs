@@ -87,7 +87,7 @@ fn mistakes(t: &Terminal) {
             "test start shop --ttl 30d",
             "--ttl must be between 1m and 7d",
         ),
-        (4, "failback shop --yes", "--to CLUSTER"),
+        (4, "failback shop --yes", "Choose the target yourself"),
         (2, "protect web01", "NAMESPACE/web01"),
         (0, "protect shop/db01", "unchanged"),
         (1, "protect elsewhere/db01 --wait", "cannot be protected"),

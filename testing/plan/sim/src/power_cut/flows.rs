@@ -77,13 +77,13 @@ impl Flow {
     }
 }
 
-const FAIL_OVER_GROUP: Action = Dr("failover pg/database --to west --wait");
+const FAIL_OVER_GROUP: Action = Dr("failover pg/database --to west --ignore-recovery-plans --wait");
 const FAIL_OVER_VM: Action = Dr("failover vm/database/db01 --to west --wait");
 const RUN_PLAN: Action = Dr("failover plan/shop");
 const APPROVE: Action = Dr("run approve -n dr-plans shop go-live --wait");
 /// With `--wait` it would wait for the failback, which asks for the same approval.
 const APPROVE_RESTORE: Action = Dr("run approve -n dr-plans shop go-live");
-const FAIL_OVER_INSTANCE: Action = Dr("failover di/shop --wait");
+const FAIL_OVER_INSTANCE: Action = Dr("failover di/shop --ignore-recovery-plans --wait");
 const RELOCATE: Action = Dr("failover --from east --wait");
 const UNPROTECT_APPLICATION: Action = Dr("unprotect drpc/billing --wait");
 
@@ -97,7 +97,7 @@ fn script(activity: Activity) -> Option<Script> {
         Activity::Protect => ("protect", &[Action::CreateVm], &[Dr("protect database/new01 --group new --wait")]),
         Activity::Unprotect => ("unprotect", &[], &[Action::DeleteRequest]),
         Activity::PlannedFailover => ("planned", &[], &[FAIL_OVER_GROUP]),
-        Activity::UnplannedFailover => ("unplanned", &[], &[Dr("failover pg/database --to west --type unplanned --wait")]),
+        Activity::UnplannedFailover => ("unplanned", &[], &[Dr("failover pg/database --to west --type unplanned --ignore-recovery-plans --wait")]),
         Activity::Restore => ("restore", &[], &[Dr("restore pg/database --before 1s --wait")]),
         // These are states of a restore and of a failover.
         Activity::HalfRestored | Activity::RoleChange => return None,
