@@ -55,7 +55,12 @@ fn only_a_default_timeout_counts_from_the_last_progress() {
             let mut world = World::new([step("it", &[], workload)]);
             world.start(mode);
             // The spec of a test spells its default out.
-            assert_eq!(limit.is_null() || limit == 3600, seconds == 900, "{kind}");
+            let is_omitted = seconds == 900 && kind != "TestFailover";
+            assert_eq!(
+                world.only(kind)["spec"][field].is_null(),
+                is_omitted,
+                "{kind}"
+            );
             copy(&mut world, kind, 4);
             assert_eq!(world.task(task).state, expected, "{}", world.record());
             if expected == State::Running {

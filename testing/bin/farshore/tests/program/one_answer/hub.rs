@@ -188,7 +188,8 @@ impl Hub {
         let plural = collection.rsplit('/').next().unwrap();
         let path = format!("/operations/{plural}/{NAMESPACE}/{}", object::name(request));
         let operation = self.console("GET", &path, &Value::Null).await;
-        assert_eq!(operation["ended"], true, "{operation}");
+        // A test has its result before it ends.
+        assert_ne!(operation["verdict"]["health"], "busy", "{operation}");
         operation["verdict"]["health"] != "ok"
     }
 

@@ -4,6 +4,7 @@
 
 mod failovers;
 mod hub;
+mod points;
 
 use serde_json::Value;
 
@@ -16,7 +17,7 @@ struct Case {
     objects: Vec<Value>,
     /// The words after `kubectl dr`.
     command: &'static str,
-    /// The path after `/api/v1`, and the body of its POST.
+    /// The path after `/api/v1`, and the body. Another method than POST stands before the path.
     request: (&'static str, Value),
     /// The step of a plan, and the spec of its run. None if no plan has this intent.
     plan: Option<(Value, Value)>,
@@ -35,7 +36,8 @@ enum Tool {
     Plan,
 }
 
-async fn check(cases: Vec<Case>) {
+/// `of_plan` names the fields that a plan sets for itself. They are compared between the other two tools.
+async fn check(cases: Vec<Case>, of_plan: &[&str]) {
     let mut hub = Hub::new().await;
     for case in cases {
         let mut specs = Vec::new();
@@ -61,7 +63,13 @@ async fn check(cases: Vec<Case>) {
             }
         }
         for (tool, spec) in &specs {
-            assert_eq!(*spec, specs[0].1, "{}: {tool:?} and the CLI", case.name);
+            let mut both = [spec.clone(), specs[0].1.clone()];
+            if *tool == Tool::Plan {
+                for fields in both.iter_mut().filter_map(Value::as_object_mut) {
+                    fields.retain(|field, _| !of_plan.contains(&field.as_str()));
+                }
+            }
+            assert_eq!(both[0], both[1], "{}: {tool:?} and the CLI", case.name);
         }
         for (field, value) in case.spec.as_object().unwrap() {
             assert_eq!(specs[0].1[field], *value, "{}: spec.{field}", case.name);
@@ -77,9 +85,10 @@ async fn request(hub: &mut Hub, case: &Case, tool: Tool) -> Value {
         (Tool::Plan, Some((step, run))) => hub.start_run(step, run).await,
         (Tool::Console, _) => {
             let (path, body) = &case.request;
-            let first = hub.console("POST", path, body).await;
+            let (method, path) = path.split_once(' ').unwrap_or(("POST", path));
+            let first = hub.console(method, path, body).await;
             assert_eq!(
-                hub.console("POST", path, body).await,
+                hub.console(method, path, body).await,
                 first,
                 "{}",
                 case.name
@@ -95,5 +104,17 @@ async fn request(hub: &mut Hub, case: &Case, tool: Tool) -> Value {
 
 #[tokio::test]
 async fn all_tools_agree_on_failovers() {
-    check(failovers::cases()).await;
+    check(failovers::cases(), &[]).await;
+}
+
+/// A plan tests on its own target, and names the copies after its run.
+#[tokio::test]
+async fn all_tools_agree_on_tests() {
+    check(points::tests(), &["targetCluster", "namespaceMapping"]).await;
+}
+
+/// A plan fails all of its workloads back in one run, and gives a restore the timeout of its step.
+#[tokio::test]
+async fn all_tools_agree_on_recovery_points() {
+    check(points::cases(), &["failBack", "timeoutSeconds"]).await;
 }
