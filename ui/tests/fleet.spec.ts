@@ -67,6 +67,11 @@ test("VMs are protected by label into a group, and the page need not stay open",
   await go(page, "Virtual machines");
   await page.getByRole("button", { name: "Protect VMs in metro" }).click();
   await page.getByRole("button", { name: "erp (8 VMs)" }).click();
+  await page.getByLabel("Label selector").fill("tier=glod");
+  await expect(page.getByRole("dialog")).toContainText(
+    "No VM matches in namespace erp on east (did you mean tier=gold?)",
+  );
+  await look(page, "wizard-no-match");
   await page.getByRole("button", { name: "tier=gold (7 VMs)" }).click();
   await look(page, "wizard-by-label");
   await next(page);
@@ -82,10 +87,10 @@ test("VMs are protected by label into a group, and the page need not stay open",
   await page.getByRole("radio", { name: "In a window" }).check();
   await look(page, "wizard-restarts");
   await page.getByLabel("The window opens").fill("on Saturday");
-  await next(page);
-  await expect(dialog).toContainText("spec.rule.window.schedule");
+  await expect(page.getByLabel("The window opens")).toHaveAccessibleDescription(/The window's schedule is invalid/);
+  await expect(page.getByRole("button", { name: "Next", exact: true })).toBeDisabled();
 
-  await page.getByRole("button", { name: "Back" }).click();
+  await page.getByLabel("Start order").fill("role=db; role=app");
   await page.getByRole("radio", { name: "Now", exact: true }).check();
   await next(page);
   await expect(dialog).toContainText("7 VMs selected: 6 to protect, 0 already protected or begun, 1 left out.");
@@ -158,6 +163,65 @@ test("deleting the group first names its plan and its points, and no command", a
   await page.getByRole("button", { name: "Delete" }).click();
   await expect(page.getByRole("dialog")).toContainText(/plan\/dr-plans\/erp has it in step erp.*1 recovery point/);
   await look(page, "group-delete");
+});
+
+test("a second rule neither replaces the first nor takes a wrong number in silence", async ({ page }) => {
+  await open(page, "Protection groups", "groups");
+  await expect(page.getByRole("main")).toContainText("role=db, then role=app, then all others");
+  await page.getByRole("button", { name: "Edit", exact: true }).click();
+  await page.getByLabel("Wave of erp/app-1").fill("1.5");
+  await expect(page.getByLabel("Wave of erp/app-1")).toHaveAccessibleDescription(/whole number/);
+  await look(page, "group-wrong-wave");
+  await page.getByRole("button", { name: "Cancel" }).click();
+
+  await go(page, "Virtual machines");
+  await page.getByRole("button", { name: "Protect VMs in metro" }).click();
+  await page.getByRole("button", { name: "erp (1 VM)" }).click();
+  await page.getByRole("button", { name: "tier=test (1 VM)" }).click();
+  await next(page);
+  await page.getByRole("textbox", { name: "Group" }).fill("erp");
+  await expect(page.getByRole("dialog")).toContainText("Group erp has a rule for the VMs with tier=gold");
+  await expect(page.getByRole("button", { name: "Next", exact: true })).toBeDisabled();
+  await look(page, "wizard-other-rule");
+});
+
+test("a VM of the rule is unprotected, and protected again", async ({ page }) => {
+  await open(page, "Protection groups", "groups");
+  await page.getByRole("link", { name: "erp/app-7" }).click();
+  await page.getByRole("button", { name: "Stop protecting" }).click();
+  await expect(page.getByRole("dialog")).toContainText("Each VM restarts");
+  await look(page, "unprotect");
+  await confirm(page, "Stop protecting", "app-7");
+  await lab.run("kubectl -n dr-metro wait --for=delete pr/app-7 --timeout=3m");
+  await go(page, "Protection groups");
+  await row(page, "groups", "erp").getByRole("link", { name: "erp", exact: true }).click();
+  await expect(state(page)).toHaveText("Protected");
+  await page.getByRole("button", { name: "Protect again" }).click();
+  await next(page);
+  await next(page);
+  await confirm(page, "Protect 1 VM");
+  await expect(page.getByRole("progressbar", { name: "7 of 7 VMs protected" })).toBeVisible();
+});
+
+test("a namespace that is misspelled, or has protected VMs, is refused beside its field", async ({ page }) => {
+  await logIn(page, lab);
+  await go(page, "Instances and drills");
+  await page.getByRole("button", { name: "Protect namespaces" }).click();
+  const field = page.getByLabel("Namespaces", { exact: true });
+  for (const [typed, refusal] of [
+    ["shopp", /has no namespace shopp \(did you mean shop\?\)/],
+    ["erp", /Site Recovery protects VM erp\/app-1/],
+  ] as const) {
+    await field.fill(typed);
+    await expect(field).toHaveAccessibleDescription(refusal);
+    await expect(page.getByRole("button", { name: "Protect", exact: true })).toBeDisabled();
+  }
+  await look(page, "protect-namespaces-refused");
+  await field.fill("shop");
+  await confirm(page, "Protect");
+  await page.getByRole("button", { name: "Stop protecting" }).click();
+  await confirm(page, "Stop protecting", "shop");
+  await lab.run("kubectl -n disaster-system wait --for=delete di/shop --timeout=3m");
 });
 
 test("the rule is changed, and then removed without its members", async ({ page }) => {

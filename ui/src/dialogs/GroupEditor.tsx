@@ -1,14 +1,42 @@
 import { Checkbox, TextInput } from "@patternfly/react-core";
-import { useState } from "react";
+import { useId, useState } from "react";
 import { useBoard } from "../api/board";
-import { answer, api, type Schema } from "../api/client";
-import { Field } from "../parts/Field";
+import { answer, api, Problem, type Schema } from "../api/client";
+import { Field, Note, useProblem } from "../parts/Field";
 import { byId, Listing } from "../parts/Listing";
 import { pageOf } from "../subjects";
-import { count, few } from "../units";
+import { count, few, nameProblem } from "../units";
 import { Dialog } from "./Dialog";
 
 type Place = { startOrder: string; startDelaySeconds: string };
+
+const NUMBERS: (keyof Place)[] = ["startOrder", "startDelaySeconds"];
+
+interface NumberProps {
+  /** Its field in the request. */
+  name: string;
+  label: string;
+  value: string;
+  onChange: (value: string) => void;
+}
+
+function NumberCell({ name, label, value, onChange }: NumberProps) {
+  const [id, problem] = [useId(), useProblem(name, label)];
+  return (
+    <>
+      <TextInput
+        type="number"
+        min={0}
+        aria-label={label}
+        aria-describedby={problem && `${id}-help`}
+        validated={problem ? "error" : "default"}
+        value={value}
+        onChange={(_, text) => onChange(text)}
+      />
+      <Note id={id} problem={problem} />
+    </>
+  );
+}
 
 /** Creates a group in a zone, or changes `group`. */
 export function GroupEditor({ zone, group }: { zone: string; group?: Schema["Group"] }) {
@@ -29,21 +57,28 @@ export function GroupEditor({ zone, group }: { zone: string; group?: Schema["Gro
     else next.delete(request);
     setPlaces(next);
   };
-  const number = (field: keyof Place, label: string, max: number) => (vm: Schema["Vm"]) => {
+  const requests = [...places.keys()];
+  const fieldOf = (request: string, field: keyof Place) => `members[${requests.indexOf(request)}].${field}`;
+  const number = (field: keyof Place, label: string) => (vm: Schema["Vm"]) => {
     const place = places.get(vm.name);
     return (
       place && (
-        <TextInput
-          type="number"
-          min={0}
-          max={max}
-          aria-label={`${label} of ${vm.vm}`}
+        <NumberCell
+          name={fieldOf(vm.name, field)}
+          label={`${label} of ${vm.vm}`}
           value={place[field]}
-          onChange={(_, value) => change(vm.name, { ...place, [field]: value })}
+          onChange={(value) => change(vm.name, { ...place, [field]: value })}
         />
       )
     );
   };
+  // The request has no way to carry these. The server checks the ranges.
+  const blockers = [...places].flatMap(([request, place]) =>
+    NUMBERS.filter((field) => !/^-?\d{1,9}$/.test(place[field])).map((field) => ({
+      field: fieldOf(request, field),
+      message: `Enter a whole number for ${request}.`,
+    })),
+  );
   const members = [...places].map(([request, place]) => ({
     request,
     startOrder: Number(place.startOrder),
@@ -58,7 +93,9 @@ export function GroupEditor({ zone, group }: { zone: string; group?: Schema["Gro
       : api.POST("/zones/{zone}/groups", { params: { path: { zone } }, body: { ...body, name } });
   const submit = async () => {
     const text = /^\d*$/.test(objective) ? `0${objective}s` : objective;
-    const { seconds } = await answer(api.POST("/typed/duration", { body: { text } }));
+    const { seconds } = await answer(api.POST("/typed/duration", { body: { text } })).catch((error: Problem) => {
+      throw error.code === 400 ? new Problem(error.code, error.message, "rpoTargetSeconds") : error;
+    });
     const { id } = await answer(send({ members, rpoTargetSeconds: seconds }));
     return pageOf(id) ?? "/groups";
   };
@@ -69,18 +106,23 @@ export function GroupEditor({ zone, group }: { zone: string; group?: Schema["Gro
       isWide
       title={group ? `Edit group ${group.name}` : `Create a group in ${zone}`}
       verb={group ? "Save" : "Create"}
-      isReady={members.length > 0 && (!!group || name !== "")}
+      isReady={members.length > 0 && (!!group || (name !== "" && !nameProblem(name)))}
       submit={submit}
-      footer={
+      blockers={blockers}
+    >
+      {!group && <Field label="Name" name="name" problem={nameProblem(name)} value={name} onChange={setName} />}
+      <Field
+        label="RPO target"
+        name="rpoTargetSeconds"
+        help="Such as 30s or 5m."
+        value={objective}
+        onChange={setObjective}
+      />
+      <div>
         <p>
           {count(members.length, "VM")}.{" "}
-          {leaving.length > 0 && `${few(leaving)} will no longer fail over with the group.`}
+          {leaving.length > 0 && <strong>{few(leaving)} will no longer fail over with the group.</strong>}
         </p>
-      }
-    >
-      {!group && <Field label="Name" value={name} onChange={setName} />}
-      <Field label="RPO target" help="Such as 30s or 5m." value={objective} onChange={setObjective} />
-      <div>
         <p className="subtle">Lower waves start first and stop last.</p>
         <Listing
           of="VMs without a group"
@@ -101,8 +143,8 @@ export function GroupEditor({ zone, group }: { zone: string; group?: Schema["Gro
               />
             ),
             "Active on": (vm) => vm.activeCluster,
-            Wave: number("startOrder", "Wave", 99),
-            "Delay in seconds": number("startDelaySeconds", "Delay", 120),
+            Wave: number("startOrder", "Wave"),
+            "Delay in seconds": number("startDelaySeconds", "Delay"),
           }}
         />
       </div>

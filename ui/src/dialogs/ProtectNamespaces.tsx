@@ -5,9 +5,9 @@ import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
 import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
-import { ofProtection } from "../obstacles";
+import { useSettled } from "../api/settled";
 import { Field, Select } from "../parts/Field";
-import { Failure } from "../parts/Message";
+import { Failure, Sentences } from "../parts/Message";
 import { pageOf } from "../subjects";
 import { Dialog, Opener } from "./Dialog";
 
@@ -22,14 +22,12 @@ export function ProtectNamespacesButton() {
   const namespace =
     (components.find(({ engine }) => engine === "testudo") ?? instances[0])?.namespace ?? DEFAULT_NAMESPACE;
   const configs = pairs.filter(({ engine }) => engine === "testudo");
-  const usable = configs.filter((pair) => !ofProtection(pair));
-  const obstacle = ofProtection(configs[0]) ?? "Create a DisasterConfig first. It pairs two clusters.";
   return (
     <Opener
       variant="primary"
       needs={["protectNamespace", namespace]}
-      unavailable={usable.length ? undefined : obstacle}
-      dialog={<ProtectNamespaces namespace={namespace} configs={usable} />}
+      unavailable={configs.length ? undefined : "Create a DisasterConfig first. It pairs two clusters."}
+      dialog={<ProtectNamespaces namespace={namespace} configs={configs} />}
     >
       Protect namespaces
     </Opener>
@@ -65,18 +63,28 @@ function ProtectNamespaces({ namespace, configs }: { namespace: string; configs:
     dataSyncPolicy: ofData.value || null,
     resourceSyncPolicy: ofResources.value || null,
   };
+  const terms = JSON.stringify(body);
+  const settled = useSettled(terms);
+  const { data: plan } = useQuery({
+    queryKey: ["namespaces-preview", namespace, terms],
+    queryFn: () => answer(api.POST("/testudo/protections/{namespace}/plan", { params, body })),
+    enabled: namespaces.length > 0 && settled === terms,
+    gcTime: 0,
+  });
   return (
     <Dialog
       isWide
       title="Protect namespaces"
       verb="Protect"
       isReady={namespaces.length > 0}
+      blockers={plan?.problems}
       submit={() =>
         answer(api.POST("/testudo/instances/{namespace}", { params, body })).then(({ id }) => pageOf(id) ?? "/testudo")
       }
     >
       <Select
         label="Clusters"
+        name="config"
         value={config}
         onChange={setConfig}
         options={configs.map((pair) => [
@@ -85,16 +93,29 @@ function ProtectNamespaces({ namespace, configs }: { namespace: string; configs:
         ])}
       />
       <div className="pair">
-        <Field label="Namespaces" value={text} onChange={setText} help={`Those of one application on ${source}.`} />
-        <Field label="Instance name" value={name} onChange={setName} help="The default is the first namespace." />
+        <Field
+          label="Namespaces"
+          name="namespaces"
+          value={text}
+          onChange={setText}
+          help={`Those of one application on ${source}.`}
+        />
+        <Field
+          label="Instance name"
+          name="name"
+          value={name}
+          onChange={setName}
+          help="The default is the first namespace."
+        />
       </div>
       <Failure error={error} />
       <div className="pair">
-        <Select label="Data schedule" {...ofData} />
-        <Select label="Resource schedule" {...ofResources} />
+        <Select label="Data schedule" name="dataSyncPolicy" {...ofData} />
+        <Select label="Resource schedule" name="resourceSyncPolicy" {...ofResources} />
       </div>
       <Alert isInline variant="warning" component="p" title={`Each sync overwrites these namespaces on ${target}`}>
-        The application keeps running on {source}. A database needs storage with snapshots, or backup hooks.
+        <p>The application keeps running on {source}.</p>
+        {plan?.problems.length === 0 && <Sentences of={plan.cautions} />}
       </Alert>
     </Dialog>
   );

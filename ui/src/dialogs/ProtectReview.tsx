@@ -19,7 +19,7 @@ export function ProtectReview({ zone, form, plan }: Props) {
   if (!plan) {
     return (
       <p>
-        <Spinner size="md" aria-label="Checking" /> Checking each VM. This takes up to half a minute.
+        <Spinner size="md" aria-label="Checking" /> Checking each VM.
       </p>
     );
   }
@@ -46,6 +46,7 @@ export function ProtectReview({ zone, form, plan }: Props) {
           Replication: `From ${form.sourceCluster} to ${zone.clusters.find((name) => name !== form.sourceCluster)}`,
           Group: form.group ? `${form.group}${follows(form) ? ", by rule" : ""}` : "None",
           Restarts: <Restarts form={form} totals={totals} />,
+          "Start order": (follows(form) && form.startOrder.trim()) || null,
           ...(totals && plan.vms.length > 0 && times(form, totals)),
         }}
       />

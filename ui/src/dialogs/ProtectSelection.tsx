@@ -2,6 +2,7 @@
 
 import { Alert, Button, Checkbox, Spinner } from "@patternfly/react-core";
 import { useQuery } from "@tanstack/react-query";
+import type { ReactNode } from "react";
 import { answer, api, type Schema } from "../api/client";
 import { Choice, Field, Select } from "../parts/Field";
 import { Listing } from "../parts/Listing";
@@ -26,9 +27,11 @@ interface Props {
   zone: Schema["Zone"];
   form: Form;
   set: (change: Partial<Form>) => void;
+  /** Under the fields. */
+  children: ReactNode;
 }
 
-export function ProtectSelection({ zone, form, set }: Props) {
+export function ProtectSelection({ zone, form, set, children }: Props) {
   const params = { path: { zone: zone.name, cluster: form.sourceCluster } };
   const { data, error, isPending } = useQuery({
     queryKey: ["candidates", params],
@@ -41,6 +44,7 @@ export function ProtectSelection({ zone, form, set }: Props) {
     <div className="pf-v6-c-form">
       <Select
         label="Source cluster"
+        name="sourceCluster"
         value={form.sourceCluster}
         options={zone.clusters.map((name) => [name, name])}
         onChange={(sourceCluster) => set({ sourceCluster, names: "" })}
@@ -53,13 +57,24 @@ export function ProtectSelection({ zone, form, set }: Props) {
       )}
       {form.by === "name" && (
         <>
-          <Field label="VMs" value={form.names} onChange={(names) => set({ names })} help="Each as namespace/name." />
+          <Field
+            label="VMs"
+            name="vms"
+            value={form.names}
+            onChange={(names) => set({ names })}
+            help="Each as namespace/name."
+          />
           {data && <Candidates all={data} chosen={names} choose={(vms) => set({ names: vms.join(", ") })} />}
         </>
       )}
       {form.by !== "name" && (
         <div>
-          <Field label="Namespaces" value={form.namespaces} onChange={(namespaces) => set({ namespaces })} />
+          <Field
+            label="Namespaces"
+            name="namespaces"
+            value={form.namespaces}
+            onChange={(namespaces) => set({ namespaces })}
+          />
           <Suggestions
             of={data?.map((vm) => vm.namespace) ?? []}
             pick={(name) => set({ namespaces: toggled(namespaces, name).join(", ") })}
@@ -70,6 +85,7 @@ export function ProtectSelection({ zone, form, set }: Props) {
         <div>
           <Field
             label="Label selector"
+            name="selector"
             placeholder="Such as tier=gold, or app in (db, web)"
             value={form.selector}
             onChange={(selector) => set({ selector })}
@@ -80,6 +96,7 @@ export function ProtectSelection({ zone, form, set }: Props) {
           />
         </div>
       )}
+      {children}
       {isPending && <Spinner size="md" aria-label="Listing the VMs" />}
     </div>
   );

@@ -1,10 +1,13 @@
-// Deletes a group or a plan, or stops protecting a VM, after showing what depends on it.
+// Deletes a group or a plan, or stops protecting a VM or an instance, after showing what depends on it.
 
 import { Alert, Spinner } from "@patternfly/react-core";
 import { useQuery } from "@tanstack/react-query";
+import { useState } from "react";
 import { answer, api, type Schema } from "../api/client";
-import { Sentences } from "../parts/Message";
+import { Tick } from "../parts/Field";
+import { Failure, Sentences } from "../parts/Message";
 import { Dialog, type DialogProps } from "./Dialog";
+import { usePreview } from "./PlanDialog";
 
 interface Props extends Pick<DialogProps, "title" | "verb" | "confirm" | "submit" | "children"> {
   id: string;
@@ -72,18 +75,72 @@ export function DeletePlan({ id, namespace, name }: { id: string; namespace: str
   );
 }
 
-export function Unprotect({ vm }: { vm: Schema["Vm"] }) {
-  const params = { path: vm };
+interface UnprotectionProps extends Pick<DialogProps, "title" | "verb" | "confirm" | "submit"> {
+  preview: ReturnType<typeof usePreview<Schema["Plan"]>>;
+  children?: DialogProps["children"];
+}
+
+function Unprotection({ preview: { plan, error, isPending }, children, ...rest }: UnprotectionProps) {
+  const warnings = plan ? [...plan.cautions, ...plan.dependents] : [];
   return (
-    <Removal
-      id={vm.id}
+    <Dialog {...rest} isReady={!isPending} blockers={plan?.problems}>
+      {children}
+      <div className="plan" aria-live="polite" aria-busy={isPending}>
+        {isPending && <Spinner size="md" aria-label="Checking what depends on it" />}
+        <Failure error={error} />
+        {plan && <Sentences of={plan.steps} />}
+        {warnings.length > 0 && (
+          <Alert isInline variant="warning" component="h2" title="Before you continue">
+            <Sentences of={warnings} />
+          </Alert>
+        )}
+      </div>
+    </Dialog>
+  );
+}
+
+export function Unprotect({ vm }: { vm: Schema["Vm"] }) {
+  const params = { path: { zone: vm.zone, name: vm.name } };
+  const [body, setBody] = useState({ retire: false, keepStandby: false });
+  const preview = usePreview(["unprotect", vm.id, body], (signal) =>
+    answer(api.POST("/zones/{zone}/vms/{name}/unprotection/plan", { params, body, signal })),
+  );
+  return (
+    <Unprotection
       title={`Stop protecting ${vm.vm}`}
-      verb="Stop protecting"
+      verb={body.retire ? "Retire" : "Stop protecting"}
       confirm={vm.name}
-      dependents={(signal) => answer(api.GET("/zones/{zone}/vms/{name}/dependents", { params, signal }))}
-      submit={() => answer(api.DELETE("/zones/{zone}/vms/{name}", { params })).then(() => "/vms")}
+      preview={preview}
+      submit={() => answer(api.POST("/zones/{zone}/vms/{name}/unprotection", { params, body })).then(() => "/vms")}
     >
-      <p>The VM restarts, and its replica on {vm.standbyCluster} is deleted. Protecting it again needs a full sync.</p>
-    </Removal>
+      <Tick
+        label="Retire the VM"
+        help="For a VM that you are going to delete. It is not started again."
+        value={body.retire}
+        onChange={(retire) => setBody({ ...body, retire })}
+      />
+      <Tick
+        label={`Keep its replica on ${vm.standbyCluster ?? "the standby"}`}
+        help="Otherwise, protecting it again needs a full sync."
+        value={body.keepStandby}
+        onChange={(keepStandby) => setBody({ ...body, keepStandby })}
+      />
+    </Unprotection>
+  );
+}
+
+export function UnprotectInstance({ instance: { id, namespace, name } }: { instance: Schema["Instance"] }) {
+  const params = { path: { namespace, name } };
+  const preview = usePreview(["unprotect", id], (signal) =>
+    answer(api.GET("/testudo/instances/{namespace}/{name}/removal", { params, signal })),
+  );
+  return (
+    <Unprotection
+      title={`Stop protecting ${name}`}
+      verb="Stop protecting"
+      confirm={name}
+      preview={preview}
+      submit={() => answer(api.DELETE("/testudo/instances/{namespace}/{name}", { params })).then(() => "/testudo")}
+    />
   );
 }

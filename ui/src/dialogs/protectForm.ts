@@ -17,6 +17,9 @@ export interface Form {
   duration: string;
   syncMode: Schema["SyncMode"];
   copyDependencies: boolean;
+  startOrder: string;
+  /** The group whose rule may be replaced. */
+  replaces: string;
 }
 
 /** A rule restarts nothing unless its author allows that. */
@@ -33,6 +36,8 @@ export const EMPTY: Form = {
   duration: "4h",
   syncMode: "Online",
   copyDependencies: true,
+  startOrder: "",
+  replaces: "",
 };
 
 export const RESTARTS: Record<Restart, [string, string]> = {
@@ -52,6 +57,8 @@ export function hasVms(form: Form) {
 
 export function selection(form: Form): Schema["VmSelection"] {
   const { sourceCluster, by, restart, schedule, duration, syncMode, copyDependencies } = form;
+  const waves = form.startOrder.split(";").flatMap((wave) => wave.trim() || []);
+  const replaceRule = form.replaces === form.group;
   return {
     sourceCluster,
     vms: by === "name" ? listed(form.names) : [],
@@ -60,6 +67,8 @@ export function selection(form: Form): Schema["VmSelection"] {
     group: form.group || null,
     restart: follows(form) ? restart : null,
     window: follows(form) && restart === "InWindow" ? { schedule, duration } : null,
+    startOrder: follows(form) && (waves.length > 0 || replaceRule) ? waves : null,
+    replaceRule,
     syncMode,
     copyDependencies: copyDependencies ? null : false,
   };
@@ -77,5 +86,7 @@ export function formOf(group: Schema["Group"], rule: Schema["Rule"]): Partial<Fo
     group: group.name,
     restart: rule.restart ?? EMPTY.restart,
     copyDependencies: rule.copyDependencies !== false,
+    startOrder: rule.startOrder?.join("; ") ?? "",
+    replaces: group.name,
   };
 }

@@ -1,7 +1,9 @@
 import { useBoard } from "../api/board";
 import type { Schema } from "../api/client";
 import { Offers } from "../dialogs/ActionButton";
+import { Opener } from "../dialogs/Dialog";
 import { ProtectNamespacesButton } from "../dialogs/ProtectNamespaces";
+import { UnprotectInstance } from "../dialogs/Removal";
 import { TestButton } from "../dialogs/TestButton";
 import { LastTest } from "../parts/LastTest";
 import { RpoChart } from "../parts/RpoChart";
@@ -65,6 +67,13 @@ export function InstancePage() {
     <>
       <Offers of={instance} />
       <TestButton subject={instance} />
+      <Opener
+        needs={["protectNamespace", instance.namespace]}
+        dialog={<UnprotectInstance instance={instance} />}
+        variant="link"
+      >
+        Stop protecting
+      </Opener>
     </>
   );
   return (

@@ -26,6 +26,7 @@ export function Rule({ of: group }: { of: Schema["Group"] }) {
   if (!data?.rule || !zone) return null;
   const { rule, status } = data;
   const restart = rule.restart ?? EMPTY.restart;
+  const unprotected = status?.refusedVMs?.filter(({ reason }) => reason === "Unprotected").map(path) ?? [];
   const removal = (
     <Dialog
       title={`Stop following the rule of ${group.name}`}
@@ -49,6 +50,7 @@ export function Rule({ of: group }: { of: Schema["Group"] }) {
         of={{
           Namespaces: rule.namespaces.join(", "),
           Selector: rule.selector || "All VMs",
+          "Start order": rule.startOrder?.length ? `${rule.startOrder.join(", then ")}, then all others` : null,
           Restarts: RESTARTS[restart][0],
           Window: restart === "InWindow" && rule.window ? `${rule.window.schedule}, for ${rule.window.duration}` : null,
         }}
@@ -57,6 +59,19 @@ export function Rule({ of: group }: { of: Schema["Group"] }) {
         <Opener needs={["group", group.namespace]} dialog={<ProtectWizard zone={zone} given={formOf(group, rule)} />}>
           Change the rule
         </Opener>
+        {unprotected.length > 0 && (
+          <Opener
+            needs={["protect", group.namespace]}
+            dialog={
+              <ProtectWizard
+                zone={zone}
+                given={{ ...formOf(group, rule), by: "name", names: unprotected.join(", ") }}
+              />
+            }
+          >
+            Protect again
+          </Opener>
+        )}
         <Opener
           needs={["group", group.namespace]}
           unavailable={group.members.length ? undefined : "The group has no member yet. Delete it instead."}
@@ -80,17 +95,23 @@ function Status({ of: status }: { of: Schema["RuleStatus"] }) {
   const strays = { message: "Still protected.", vms: unmatchedVMs.map(path) };
   return (
     <>
-      <Progress
-        title={[`${status.protected} of ${count(matched, "VM")} protected`, ...counts].join(", ")}
-        value={matched ? Math.floor((100 * status.protected) / matched) : 0}
-        variant={matched > 0 && status.protected === matched ? "success" : undefined}
-      />
+      {matched > 0 && (
+        <Progress
+          title={[`${status.protected} of ${count(matched, "VM")} protected`, ...counts].join(", ")}
+          value={Math.floor((100 * status.protected) / matched)}
+          variant={status.protected === matched ? "success" : undefined}
+        />
+      )}
       <p>
         <ShowsCommands value={false}>
           <Message text={status.message} />
         </ShowsCommands>
       </p>
-      <Exceptions title={`${count(refused, "VM")} left out`} variant="danger" of={causes} />
+      <Exceptions
+        title={`${count(refused, "VM")} left out`}
+        variant={refused === status.unprotected ? "warning" : "danger"}
+        of={causes}
+      />
       <Exceptions
         title={`${count(unmatched, "VM")} no longer matching`}
         variant="warning"

@@ -41,6 +41,8 @@ pub struct Sorted {
     pub joining: Vec<VmRef>,
     /// What would hold up the rule as a whole.
     pub cautions: Vec<String>,
+    /// A namespace that does not exist, or that nothing matches.
+    pub selection_warnings: Vec<String>,
     pub preview: Preview,
 }
 

@@ -93,12 +93,14 @@ pub async fn protect(
         begun,
         mut joining,
         cautions,
+        selection_warnings,
         mut preview,
     } = survey.sorted;
     // A rule may come before its VMs.
     if preview.matching == 0 && storing.is_none() {
-        anyhow::bail!("{}", cautions.join(" "));
+        anyhow::bail!("{}", selection_warnings.join(" "));
     }
+    session.warn(&selection_warnings);
     session.warn(&cautions);
     preview.add(&survey.plans, &survey.link);
     let accepted = BTreeSet::from_iter(preview.new.iter().cloned());

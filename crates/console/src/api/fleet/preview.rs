@@ -25,6 +25,8 @@ response_types! {
         /// The blockers, each with the input that it is about.
         problems: Vec<Blocker>,
         cautions: Vec<String>,
+        /// Those of the cautions that suggest a typo: a namespace does not exist, or no VM matches.
+        selection_warnings: Vec<String>,
         /// Null if the cluster cannot be read.
         totals: Option<ProtectionTotals>,
         /// The VMs that get a request, as `namespace/name`.
@@ -135,6 +137,8 @@ impl ProtectionPreview {
             found.warn(&vm.to_string(), why);
         }
         found.add(&survey.plans, &link);
+        self.selection_warnings = survey.sorted.selection_warnings;
+        self.cautions.extend_from_slice(&self.selection_warnings);
         self.cautions.extend(survey.sorted.cautions);
         self.totals = Some(ProtectionTotals {
             matching: found.matching,

@@ -99,9 +99,11 @@ impl<'a> Surveyor<'a> {
         if !matches!(asked.selection, Selection::Named(_)) {
             let namespaces = asked.namespaces().into_iter();
             let missing = namespaces.filter_map(|name| self.missing_namespace(lists, name));
-            sorted.cautions.extend(missing);
+            sorted.selection_warnings.extend(missing);
             if sorted.preview.matching == 0 {
-                sorted.cautions.push(self.no_match(all.values().copied()));
+                sorted
+                    .selection_warnings
+                    .push(self.no_match(all.values().copied()));
             }
         }
         let example = sorted.new.first().and_then(|vm| self.typed_request(vm));
