@@ -23,9 +23,11 @@ import { Link, useLocation } from "react-router";
 import { Alarms } from "./Alarms";
 import { follow, useLive } from "./api/board";
 import { answer, api, type Schema } from "./api/client";
+import { erasePlanDrafts, planDrafts } from "./api/planDrafts";
 import { useSessionChange } from "./api/session";
 import { Dialogs } from "./dialogs/Dialog";
 import icon from "./icon.svg";
+import { PlanDrafts } from "./parts/PlanDrafts";
 import { switchTheme } from "./theme";
 
 /** A section without an engine is for all. */
@@ -66,7 +68,16 @@ export function Shell({ session, children }: { session: Schema["Standing"]; chil
     wide.addEventListener("change", fit);
     return () => wide.removeEventListener("change", fit);
   }, []);
-  const logout = useSessionChange(() => answer(api.DELETE("/session")));
+  const user = session.user ?? "";
+  const logout = useSessionChange(async () => {
+    const ended = await answer(api.DELETE("/session"));
+    erasePlanDrafts();
+    return ended;
+  });
+  const logOut = () => {
+    const hasDrafts = Object.keys(planDrafts(user)).length > 0;
+    if (!hasDrafts || window.confirm("Log out, and discard your unsaved changes to plans?")) logout.mutate();
+  };
   const masthead = (
     <Masthead display={{ default: "inline" }}>
       <MastheadMain>
@@ -92,7 +103,7 @@ export function Shell({ session, children }: { session: Schema["Standing"]; chil
           icon={<AdjustIcon />}
           onClick={switchTheme}
         />
-        <Button variant="link" onClick={() => logout.mutate()}>
+        <Button variant="link" onClick={logOut}>
           {logout.error ? "Logout failed; try again" : "Log out"}
         </Button>
       </MastheadContent>
@@ -126,6 +137,7 @@ export function Shell({ session, children }: { session: Schema["Standing"]; chil
         skipToContent={<SkipToContent href="#main">Skip to content</SkipToContent>}
       >
         <Alarms namespaces={session.namespaces} />
+        <PlanDrafts user={user} />
         {board ? children : <EmptyState icon={Spinner} titleText="Loading from the hub" headingLevel="h1" />}
       </Page>
     </Dialogs>

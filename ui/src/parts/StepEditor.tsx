@@ -12,9 +12,19 @@ type Step = Schema["PlanStep"];
 
 const describe = (step: Step) => `${step.description} ${few(step.workloads.map(nameOf))}`.trim();
 
-export function StepEditor({ of, edit }: { of: Schema["PlanPreview"]; edit: (edit: Schema["PlanEdit"]) => void }) {
+interface Edits {
+  /** Those that the steps do not show yet. */
+  pending: Schema["PlanEdit"][];
+  edit: (edit: Schema["PlanEdit"]) => void;
+}
+
+const isPending = (pending: Edits["pending"], action: "add" | "remove", step: string) =>
+  pending.some((edit) => "step" in edit && edit.action === action && edit.step === step);
+
+export function StepEditor({ of, pending, edit }: { of: Schema["PlanPreview"] } & Edits) {
   const [name, select] = useState<string>();
   const selected = of.steps.find((step) => step.name === name);
+  const staying = of.steps.filter((step) => !isPending(pending, "remove", step.name));
   return (
     <>
       <Graph
@@ -33,7 +43,9 @@ export function StepEditor({ of, edit }: { of: Schema["PlanPreview"]; edit: (edi
         )}
         details={(step) => <div>{describe(step)}</div>}
       />
-      {selected && <Order of={selected} others={of.steps.filter((step) => step !== selected)} edit={edit} />}
+      {selected && staying.includes(selected) && (
+        <Order of={selected} others={staying.filter((step) => step !== selected)} pending={pending} edit={edit} />
+      )}
       {of.missing.length > 0 && (
         <Listing
           of="workloads that the plan lacks"
@@ -47,6 +59,7 @@ export function StepEditor({ of, edit }: { of: Schema["PlanPreview"]; edit: (edi
                 size="sm"
                 variant="secondary"
                 aria-label={`Add ${name}`}
+                isDisabled={isPending(pending, "add", name)}
                 onClick={() => edit({ action: "add", step: name })}
               >
                 Add
@@ -65,11 +78,12 @@ export function StepEditor({ of, edit }: { of: Schema["PlanPreview"]; edit: (edi
   );
 }
 
-function Order({ of, others, edit }: { of: Step; others: Step[]; edit: (edit: Schema["PlanEdit"]) => void }) {
-  const order = (other: string, waits: boolean) => {
-    const after = waits ? [...of.dependsOn, other] : of.dependsOn.filter((name) => name !== other);
-    edit({ action: "order", step: of.name, after });
-  };
+function Order({ of, others, pending, edit }: { of: Step; others: Step[] } & Edits) {
+  const waitsFor = (other: string) =>
+    pending.reduce(
+      (waits, edit) => (edit.action === "depend" && edit.step === of.name && edit.on === other ? edit.waits : waits),
+      of.dependsOn.includes(other),
+    );
   return (
     <div className="camp busy">
       <div className="with-action">
@@ -89,8 +103,8 @@ function Order({ of, others, edit }: { of: Step; others: Step[]; edit: (edit: Sc
               <Checkbox
                 id={`after-${other.name}`}
                 label={other.name}
-                isChecked={of.dependsOn.includes(other.name)}
-                onChange={(_, ticked) => order(other.name, ticked)}
+                isChecked={waitsFor(other.name)}
+                onChange={(_, waits) => edit({ action: "depend", step: of.name, on: other.name, waits })}
               />
             ),
             "What it is": describe,

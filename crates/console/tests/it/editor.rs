@@ -82,7 +82,22 @@ async fn a_mistake_is_named_by_its_field_and_is_not_stored() {
             "spec.steps[1].dependsOn[0]: there is no",
         ),
         ("- db\n", "- dns\n", "spec.steps: dependsOn has a cycle"),
-        ("900", "soon", "spec.steps[0].timeoutSeconds: invalid type"),
+        (
+            "900",
+            "-5",
+            "spec.steps[0].timeoutSeconds: must be 10 to 86400.",
+        ),
+        (
+            "900",
+            "1.5",
+            "spec.steps[0].timeoutSeconds: must be a whole number from 10 to 86400.",
+        ),
+        (
+            "900",
+            "hunter2",
+            "spec.steps[0].timeoutSeconds: must be a whole number",
+        ),
+        ("name: db", "name: [db]", "spec.steps[0].name: must be text"),
         ("name: shop", "name: other", "metadata.name: must stay shop"),
         (
             "metadata:",
@@ -116,6 +131,18 @@ async fn the_graphs_edits_keep_the_order_and_all_other_fields() {
             json!({"action": "order", "step": "db", "after": ["approval-2"]}),
             0,
         ),
+        (
+            json!({"action": "depend", "step": "db", "on": "approval", "waits": true}),
+            0,
+        ),
+        (
+            json!({"action": "depend", "step": "db", "on": "approval-2", "waits": true}),
+            0,
+        ),
+        (
+            json!({"action": "depend", "step": "db", "on": "approval", "waits": false}),
+            0,
+        ),
         (json!({"action": "remove", "step": "db"}), 1),
         (json!({"action": "add", "step": "shop"}), 0),
     ] {
@@ -146,7 +173,7 @@ async fn a_dns_step_is_shown_validated_and_kept_by_edits() {
         (
             "ttlSeconds\":10",
             "ttlSeconds\":\"x\"",
-            "spec.steps[2].dns.ttlSeconds: invalid type",
+            "spec.steps[2].dns.ttlSeconds: must be a whole number from 1 to 86400",
         ),
         (
             "192.0.2.1",

@@ -105,6 +105,18 @@ pub fn plan(spec: &RecoveryPlanSpec) -> Result<(), Invalid> {
     let mut names = BTreeMap::new();
     for (index, step) in spec.steps.iter().enumerate() {
         let at = format!("spec.steps[{index}]");
+        // The CRD has these limits too, but an editor asks before the API server does.
+        let in_range = (10..=86_400).contains(&step.timeout_seconds);
+        require(
+            in_range,
+            format!("{at}.timeoutSeconds"),
+            "must be 10 to 86400",
+        )?;
+        let is_port = step
+            .probe
+            .iter()
+            .all(|probe| (1..=65_535).contains(&probe.port));
+        require(is_port, format!("{at}.probe.port"), "must be 1 to 65535")?;
         let Some(own) = &step.dns else {
             continue;
         };

@@ -15,6 +15,12 @@ use serde::Deserialize;
 pub enum Edit {
     /// Sets the steps that a step waits for.
     Order { step: String, after: Vec<String> },
+    /// Sets whether a step waits for one other step, and keeps the rest of its order.
+    Depend {
+        step: String,
+        on: String,
+        waits: bool,
+    },
     /// Removes a step. The steps after it then wait for those before it.
     Remove { step: String },
     /// Adds one of the preview's `missing` steps.
@@ -34,6 +40,15 @@ impl Edit {
             Self::Order { step, after } => {
                 let index = find(steps, &step)?;
                 steps[index].depends_on = after;
+            }
+            Self::Depend { step, on, waits } => {
+                let index = find(steps, &step)?;
+                let before = &mut steps[index].depends_on;
+                if !waits {
+                    before.retain(|other| *other != on);
+                } else if !before.contains(&on) {
+                    before.push(on);
+                }
             }
             Self::Remove { step } => {
                 let removed = steps.remove(find(steps, &step)?);

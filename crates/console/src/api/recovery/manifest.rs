@@ -1,11 +1,15 @@
 //! A plan as the YAML that the editor shows. Every error begins with its field.
 
+use std::sync::LazyLock;
+
+use farshore_common::object::items;
 use farshore_common::{spelling, text};
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::RecoveryPlanSpec;
-use kube::Resource;
+use kube::{CustomResourceExt, Resource};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use serde_path_to_error::{Path, Segment};
 
 /// A struct and no `Value`, which would sort the fields by name.
 #[derive(Serialize, Deserialize)]
@@ -79,11 +83,57 @@ fn typed(given: &Value) -> Result<Manifest, String> {
         return Err("The YAML must be one RecoveryPlan, with its kind, metadata and spec.".into());
     }
     let found: Manifest =
-        serde_path_to_error::deserialize(given).map_err(|why| format!("{why}."))?;
+        serde_path_to_error::deserialize(given).map_err(|why| {
+            match expected(given, why.path()) {
+                Some(expected) => format!("{}: must be {expected}.", why.path()),
+                None => format!("{why}."),
+            }
+        })?;
     match ignored(given, &json!(found), "") {
         Some(why) => Err(why),
         None => Ok(found),
     }
+}
+
+/// What the CRD asks of a field that could not be read. The parser's own message names Rust's types, and quotes the value.
+/// None for a map that lacks a field, which that message names.
+fn expected(given: &Value, path: &Path) -> Option<String> {
+    static CRD: LazyLock<Value> = LazyLock::new(|| json!(RecoveryPlan::crd()));
+    let (mut schema, mut value) = (
+        &CRD["spec"]["versions"][0]["schema"]["openAPIV3Schema"],
+        given,
+    );
+    for segment in path {
+        (schema, value) = match segment {
+            Segment::Seq { index } => (&schema["items"], &value[index]),
+            Segment::Map { key } => {
+                let field = schema["properties"].get(key);
+                (
+                    field.unwrap_or(&schema["additionalProperties"]),
+                    &value[key],
+                )
+            }
+            Segment::Enum { .. } | Segment::Unknown => return None,
+        };
+    }
+    let choices = Vec::from_iter(items(&schema["enum"]).filter_map(Value::as_str));
+    if !choices.is_empty() {
+        return Some(format!("one of {}", choices.join(", ")));
+    }
+    let expected = match schema["type"].as_str()? {
+        "integer" => match (schema["minimum"].as_f64(), schema["maximum"].as_f64()) {
+            (Some(least), Some(most)) => {
+                return Some(format!("a whole number from {least} to {most}"));
+            }
+            _ => "a whole number",
+        },
+        "boolean" => "true or false",
+        "array" => "a list",
+        "string" if !value.is_string() => "text; put a number in quotes",
+        "object" if !value.is_object() => "a map of fields",
+        _ => return None,
+    };
+    Some(expected.into())
 }
 
 /// The first field that has a value in `given` and is not `kept` by the types.
