@@ -86,6 +86,19 @@ fn protect_by_label(terminal: &Terminal) {
     page.confirm("--timeout 96h", &["1 of 1 VMs protected"]);
     page.follow("group show", &["Rule for the VMs with tier=gold in shop"]);
     page.confirm("--restart window", &["replaces the rule", "changed"]);
+    let rule = "kubectl dr protect -l tier=gold --group shop --follow --yes";
+    says(
+        &terminal.exits(4, &format!("{rule} -n crm")),
+        &["--replace"],
+    );
+    terminal.does(&format!(
+        "{rule} --namespaces shop,crm --start-order tier=db"
+    ));
+    says(
+        &terminal.does("kubectl dr group show shop"),
+        &["in crm, shop", "tier=db, then all others"],
+    );
+    terminal.does(&format!("{rule} -n shop --replace"));
     page.follow("kind: ProtectionGroup", &[]);
     page.follow("patch protectiongroup", &[]);
     let members =

@@ -14,7 +14,7 @@ const PROTECTIONS: &str = "/api/v1/zones/metro/protections";
 const RULE: &str = "/api/v1/zones/metro/groups/erp/rule";
 
 /// A site whose namespace `shop` has db01 and 200 VMs of 1 GiB. All but vm-0 are `tier=gold`; vm-1 is off, and vm-2 lacks its disk.
-fn site(path: &str, query: &str) -> (u16, Value) {
+fn site(path: &str) -> Value {
     let names = (0..200).map(|n| format!("vm-{n}")).chain(["db01".into()]);
     let vm = |name: String| {
         let volumes = json!([{"name": "root", "persistentVolumeClaim": {"claimName": name}}]);
@@ -25,21 +25,18 @@ fn site(path: &str, query: &str) -> (u16, Value) {
     };
     let claim =
         |name| json!({"metadata": {"name": name}, "status": {"capacity": {"storage": "1Gi"}}});
-    let items: Vec<Value> = match (path.rsplit('/').next().unwrap(), query) {
-        ("virtualmachines", "") => names.map(vm).collect(),
-        ("virtualmachines", "labelSelector=tier%3Dgold") => names.skip(1).map(vm).collect(),
-        ("persistentvolumeclaims", "") => names.filter(|it| it != "vm-2").map(claim).collect(),
-        (_, "") => Vec::new(),
-        _ => return (400, json!({"status": "Failure", "code": 400})),
+    let items: Vec<Value> = match path.rsplit('/').next().unwrap() {
+        "virtualmachines" => names.map(vm).collect(),
+        "persistentvolumeclaims" => names.filter(|it| it != "vm-2").map(claim).collect(),
+        _ => Vec::new(),
     };
-    (200, json!({"items": items}))
+    json!({"items": items})
 }
 
 async fn with_site() -> (Setting, Who) {
     let respond = async |request: Request<kube::client::Body>| {
-        let (code, body) = site(request.uri().path(), request.uri().query().unwrap_or(""));
-        let response = Response::builder().status(code);
-        Ok::<_, Infallible>(response.body(Body::from(body.to_string())).unwrap())
+        let body = site(request.uri().path());
+        Ok::<_, Infallible>(Response::new(Body::from(body.to_string())))
     };
     let client = move || Client::new(tower::service_fn(respond), "default");
     let setting = Setting::with(&[], move |_, _| Some(client())).await;
@@ -89,11 +86,19 @@ async fn the_preview_of_a_rule_has_totals_and_exceptions_and_changes_nothing() {
     assert_eq!(found["refused"][1]["vms"], json!(["shop/vm-2"]));
     for (field, value, word) in [
         ("restart", Value::Null, "All 198 VMs would restart at once"),
-        ("selector", json!("tier in ("), "selector: is not"),
-        ("namespaces", json!(["shop", "../x"]), "namespaces[1]: "),
-        ("sourceCluster", json!("north"), "sourceCluster: must be"),
+        ("selector", json!("tier in ("), r#""field":"selector""#),
+        (
+            "namespaces",
+            json!(["shop", "../x"]),
+            r#""field":"namespaces""#,
+        ),
+        (
+            "sourceCluster",
+            json!("north"),
+            r#""field":"sourceCluster""#,
+        ),
         ("group", json!("g".repeat(64)), "at most 63 characters"),
-        ("group", Value::Null, "group: is required"),
+        ("group", Value::Null, r#""field":"group""#),
     ] {
         let answer = preview(field, value).await;
         assert!(answer.text.contains(word), "{}", answer.text);
@@ -109,9 +114,10 @@ async fn only_a_few_named_vms_restart_at_once_and_none_joins_an_existing_group()
         (0..5, "erp", 409, 1),
         (0..2, "shop", 409, 1),
         (0..2, &*"g".repeat(64), 400, 1),
-        (0..3, "erp", 200, 4),
-        (3..5, "crm", 409, 4),
-        (3..4, "crm", 200, 5),
+        // The preview refuses vm-2, so it gets no request.
+        (0..4, "erp", 200, 4),
+        (4..6, "crm", 409, 4),
+        (4..5, "crm", 200, 5),
     ] {
         let vms = Vec::from_iter(numbers.map(|n| format!("shop/vm-{n}")));
         let asked =
@@ -122,7 +128,7 @@ async fn only_a_few_named_vms_restart_at_once_and_none_joins_an_existing_group()
     }
     let path = format!("{SITE_RECOVERY}/protectiongroups/erp");
     let group = setting.kube("GET", &path, Value::Null).await;
-    assert_eq!(group["spec"]["members"][2]["protectionRequestRef"], "vm-2");
+    assert_eq!(group["spec"]["members"][2]["protectionRequestRef"], "vm-3");
 }
 
 #[tokio::test(start_paused = true)]

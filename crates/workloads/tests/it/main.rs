@@ -12,5 +12,6 @@ mod healthy;
 mod last_test;
 mod offers;
 mod points;
+mod protect;
 mod report;
 mod test_failover;

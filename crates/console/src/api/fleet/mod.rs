@@ -18,9 +18,11 @@ use farshore_workloads::propose::protect::group;
 use farshore_workloads::propose::protect::vms::{
     ProtectVms, RequestOptions, Selection, ZoneObjects,
 };
+use farshore_workloads::propose::request::{Existing, existing};
 use farshore_workloads::propose::{Blocker, BlockerKind, Proposal, Write};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use serde_json::json;
 
 use super::endpoints::{Batch, distinct};
 use super::{Call, operate};
@@ -134,17 +136,25 @@ pub(super) async fn create_requests(
         .map(|request| meta::name(&request.metadata).to_owned());
     let (mut names, mut batch) = (BTreeSet::from_iter(names), Batch::new());
     for vm in vms {
-        let request = asked.request(&zone.zone, vm, |name| names.contains(name));
+        let there = zone.requests.iter().find(|request| request.vm() == *vm);
+        let own_name = there.map(|there| meta::name(&there.metadata));
+        let request = asked.request(&zone.zone, vm, |name| {
+            own_name != Some(name) && names.contains(name)
+        });
         names.insert(object::name(&request).to_owned());
         let mut proposal = Proposal::default();
-        proposal.writes.push(Write::Create(request));
-        if let Some(there) = zone.requests.iter().find(|request| request.vm() == *vm) {
+        // An equal request joins the one that exists.
+        if let Some(there) = there
+            && (own_name != Some(object::name(&request))
+                || existing(&request, &json!(there)) != Existing::Same)
+        {
             let why = format!(
                 "VM {vm} already has ProtectionRequest {}.",
                 meta::name(&there.metadata)
             );
             proposal.blockers.push(Blocker::conflict(why));
         }
+        proposal.writes.push(Write::Create(request));
         let refusal = refused.remove(&vm.to_string());
         proposal
             .blockers

@@ -5,6 +5,7 @@
 mod failovers;
 mod hub;
 mod points;
+mod protections;
 
 use serde_json::Value;
 
@@ -117,4 +118,9 @@ async fn all_tools_agree_on_tests() {
 #[tokio::test]
 async fn all_tools_agree_on_recovery_points() {
     check(points::cases(), &["failBack", "timeoutSeconds"]).await;
+}
+
+#[tokio::test]
+async fn all_tools_agree_on_protections() {
+    check(protections::cases()).await;
 }
