@@ -478,11 +478,6 @@ impl Session {
         )
     }
 
-    pub async fn create<K: Kind>(&self, metadata: Value, spec: Value) -> anyhow::Result<K> {
-        let object: K = draft(&self.namespace, metadata, spec)?;
-        self.submit(&object).await
-    }
-
     /// Deletes objects and says so; with `--wait`, when they are gone. `why` tells what one still waits for.
     pub async fn delete<K: Kind>(
         &self,

@@ -12,7 +12,6 @@ use http::request::Parts;
 use serde_json::{Value, json};
 
 use crate::Console;
-use farshore_workloads::board::operations::{REQUESTED_BY, REQUESTER_CHECKED};
 use farshore_workloads::board::rows::GapCause;
 
 use crate::error::{ApiError, Result};
@@ -118,12 +117,5 @@ impl Call {
             true => look(namespaces).await,
             false => Ok(snapshot),
         }
-    }
-
-    /// The metadata of something that the caller asks for, named after `stem`.
-    pub(super) fn metadata(&self, stem: &str) -> Value {
-        // Its name becomes the value of a label, and the server adds five characters.
-        let stem: String = stem.chars().take(names::LABEL_LIMIT - 6).collect();
-        json!({"generateName": format!("{}-", stem.trim_end_matches('.')), "annotations": {REQUESTED_BY: &*self.hub().user, REQUESTER_CHECKED: "true"}})
     }
 }
