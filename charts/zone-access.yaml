@@ -191,7 +191,19 @@ rules:
     resources: ["clusterrolebindings", "clusterroles", "rolebindings", "roles"]
     verbs: ["get", "list"]
   - apiGroups: ["admissionregistration.k8s.io"]
-    resources: ["mutatingwebhookconfigurations", "validatingwebhookconfigurations"]
+    resources:
+      - mutatingadmissionpolicies
+      - mutatingadmissionpolicybindings
+      - mutatingwebhookconfigurations
+      - validatingadmissionpolicies
+      - validatingadmissionpolicybindings
+      - validatingwebhookconfigurations
+    verbs: ["get", "list"]
+  - apiGroups: ["networking.k8s.io"]
+    resources: ["ingressclasses"]
+    verbs: ["get", "list"]
+  - apiGroups: ["resource.k8s.io"]
+    resources: ["resourceclaims", "resourceclaimtemplates"]
     verbs: ["get", "list"]
   - apiGroups: ["apiregistration.k8s.io"]
     resources: ["apiservices"]
@@ -243,7 +255,10 @@ rules:
     resources: ["deploymentconfigs"]
     verbs: ["get", "list"]
   - apiGroups: ["argoproj.io"]
-    resources: ["applications", "rollouts"]
+    resources: ["applications", "applicationsets", "rollouts"]
+    verbs: ["get", "list"]
+  - apiGroups: ["apps.open-cluster-management.io"]
+    resources: ["placementrules"]
     verbs: ["get", "list"]
   - apiGroups: ["helm.toolkit.fluxcd.io"]
     resources: ["helmreleases"]

@@ -91,6 +91,7 @@
     - "*.farshore.io"
     - "*.ramendr.openshift.io"
     - "*.siterecovery.trilio.io"
+    - drbdvolumes.drbd.io
     - "*.testudo.softcdata.com"
 
 # These fill a new disk once. The other site gets its data.

@@ -85,6 +85,7 @@ impl Permission {
             ("networkpolicies", verb) => !["list", "create"].contains(&verb),
             (resource, verb) if USED_BY_NAME.contains(&resource) => verb == "list",
             ("apiservices", _) => true,
+            (resource, _) if resource.contains("admissionpolic") => true,
             (resource, _) => {
                 let name = format!("{resource}.{}", self.group);
                 let class = Rules::built_in().get(name.trim_end_matches('.')).class;
