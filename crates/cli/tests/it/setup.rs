@@ -233,6 +233,86 @@ fn an_upgrade_leaves_out_a_site_that_is_down_until_it_is_repeated(terminal: &Ter
     assert_eq!(outdated("west"), 0);
 }
 
+fn an_uninstallation_leaves_only_workloads_data_and_what_it_names(terminal: &Terminal) {
+    let mut page = Reader::of(
+        terminal,
+        &["docs/install/uninstall.md#Uninstall everything"],
+    );
+    terminal.does(
+        "kubectl -n farshore-system create secret generic mine --from-literal=a=b
+        kubectl dr points pg/shop --every 1h --keep 1d --yes
+        kubectl dr points pg/shop --now --wait",
+    );
+    let before = versions(terminal);
+    let preview = page.take("--dry-run");
+    let refused = terminal.exits(4, &format!("exec 2>&1\n{preview}"));
+    page.printed(&preview, &refused);
+    says(
+        &refused,
+        &["delete protectionrequests --all", "--keep-points"],
+    );
+    for (flags, words) in [
+        ("--site east", "Add --site west"),
+        ("ramen --site east --site west=hub", "another cluster"),
+    ] {
+        says(
+            &terminal.exits(4, &format!("kubectl dr uninstall {flags} --yes")),
+            &[words],
+        );
+    }
+    assert_eq!(versions(terminal), before);
+
+    page.follow("delete protectiongroups", &[]);
+    let uninstall = "kubectl dr uninstall --site east --site west";
+    terminal.exits(4, &format!("{uninstall} --yes"));
+    terminal.does("kubectl --context west -n site-recovery-points delete configmaps -l siterecovery.trilio.io/protection-group");
+    // A finalizer interrupts it after the objects that name the Secrets are gone.
+    let hold = |finalizers: &str| {
+        terminal.does(&format!(
+            r#"kubectl -n farshore-system patch serviceaccount plan-operator --type merge -p '{{"metadata":{{"finalizers":{finalizers}}}}}'"#
+        ))
+    };
+    hold(r#"["example.com/hold"]"#);
+    Running::start(terminal, &format!("{uninstall} --yes"))
+        .says("ServiceAccount farshore-system/plan-operator on hub");
+    hold("null");
+    page.follow(
+        "--yes",
+        &["Namespace farshore-system: it still has Secret mine"],
+    );
+    page.finish();
+
+    let left = terminal.does(
+        "for cluster in hub east west; do kubectl --context $cluster get -A -o name \
+          secrets,serviceaccounts,deployments,daemonsets,clusterroles,clusterrolebindings,crds,validatingwebhookconfigurations,mutatingwebhookconfigurations,validatingadmissionpolicies
+        done",
+    );
+    for gone in [
+        "site-recovery",
+        "trilio",
+        "testudo",
+        "ramen",
+        "farshore",
+        "kubeconfig",
+        "token",
+        "s3",
+        "helm",
+        "secret/east",
+    ] {
+        assert!(!left.contains(gone), "{gone}: {left}");
+    }
+    terminal.does(
+        "kubectl --context east -n velero get deployment/velero secret/velero-repo-credentials
+        kubectl --context west -n velero get secret/velero-repo-credentials
+        kubectl --context west -n store get pvc/uploads
+        kubectl --context east -n shop wait --for=condition=Ready vm/db01 --timeout=120s",
+    );
+    says(
+        &terminal.does(&format!("{uninstall} --yes")),
+        &["Nothing to delete."],
+    );
+}
+
 #[needs(kubectl, helm)]
 #[test]
 fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds_what_breaks() {
@@ -382,7 +462,12 @@ fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds
         with_result(&check(3, "--pre --site east --site west"), "Failed"),
         ["west connection"]
     );
+    says(
+        &terminal.exits(3, "kubectl dr uninstall --site east --site west --yes"),
+        &["nothing was changed"],
+    );
     an_upgrade_leaves_out_a_site_that_is_down_until_it_is_repeated(&terminal);
+    an_uninstallation_leaves_only_workloads_data_and_what_it_names(&terminal);
     assert!(terminal.close());
 }
 
@@ -545,7 +630,9 @@ fn ramen_has_two_releases_on_a_hub_that_is_a_site() {
     let install = format!(
         "kubectl dr install ramen --context west {REGISTRY} --site east --site west --set transport=direct --no-wait"
     );
-    terminal.does(&install);
+    terminal.does("kubectl --context west delete crd managedclusterviews.view.open-cluster-management.io --ignore-not-found");
+    let installed = terminal.does(&install);
+    assert!(!installed.contains("--set transport=direct"), "{installed}");
     assert_eq!(terminal.does(&install).matches(" unchanged").count(), 3);
     let result = terminal.does(&format!("{install} -o json 2>/dev/null"));
     let result: Value = serde_json::from_str(&result).unwrap();
@@ -561,6 +648,9 @@ fn ramen_has_two_releases_on_a_hub_that_is_a_site() {
     );
     let listed = terminal.does("helm --kube-context west -n ramen-system list --short");
     assert_eq!(listed, "ramen\nramen-hub\n");
+    terminal.does("kubectl dr uninstall --context west --site east --site west --yes");
+    let left = terminal.does("kubectl --context west get deployments,secrets,crds -A -o name");
+    assert!(!left.contains("ramen"), "{left}");
     assert!(terminal.close());
 }
 

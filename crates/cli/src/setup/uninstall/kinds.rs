@@ -115,8 +115,9 @@ pub fn blocker(objects: &[&Value], resource: &str, place: &Place) -> String {
     let delete = kubectl(&format!("delete {resource}{}", each("")));
     let why = match (kind, role_of(objects[0])) {
         ("ProtectionRequest", _) => format!(
-            "still protected. Unprotecting restarts each VM, a few at a time. {}",
-            kubectl("delete protectiongroups,protectionrequests --all")
+            "still protected. Unprotecting restarts each VM, a few at a time. {} && kubectl{} -n {home} delete protectionrequests --all",
+            kubectl("delete protectiongroups --all"),
+            place.context_flag
         ),
         ("ProtectionGroup", _) => format!("a rule still protects VMs. {delete}"),
         ("DisasterInstance", _) => format!("still protected. {}", unprotect("di")),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use farshore_needs::needs;
 
 use crate::reader::Reader;
-use crate::terminal::Terminal;
+use crate::terminal::{Terminal, says};
 
 #[needs(kubectl, helm)]
 #[test]
@@ -34,7 +34,7 @@ fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() 
         "zone create",
         "create rolebinding",
         "helm upgrade",
-        "helm uninstall",
+        "dr uninstall",
         "deploy/site-recovery.yaml",
         "force-policy.yaml",
     ]
@@ -82,7 +82,10 @@ fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() 
         "kubectl --context west -n trilio-site-recovery-system wait daemonset --all --timeout=300s \
         --for=jsonpath='{.spec.template.spec.containers[0].resources.requests.memory}'=48Mi",
     );
-    pages.printed(&uninstall, &does(&uninstall));
+    says(
+        &does(&uninstall),
+        &["Namespace dr-metro: it still has RoleBinding"],
+    );
     pages.finish();
     for cluster in ["hub", "east", "west"] {
         let left = does(&format!(
@@ -157,7 +160,7 @@ fn testudos_chart_is_installed_upgraded_and_uninstalled_as_documented() {
     assert!(terminal.close());
 }
 
-/// The steps of "Uninstall Testudo or Ramen" in docs/install/uninstall.md.
+/// Helm has installed it, and Testudo has installed Velero.
 fn uninstalling_testudo_leaves_the_application_running(terminal: &Terminal) {
     let application = || {
         terminal.does(
@@ -168,20 +171,17 @@ fn uninstalling_testudo_leaves_the_application_running(terminal: &Terminal) {
     let before = application();
     assert_eq!(before.matches("Running").count(), 3, "{before}");
     terminal.does(
-        "for kinds in disasterdrills,disastergroups disasterinstances apprestores,appbackups \
-          disasterpolicies,disasterconfigs,storagerepositories,clusters.testudo.softcdata.com; do
-          kubectl delete $kinds --all -A --timeout=3m
-        done
-        for cluster in east west; do
-          kubectl --context $cluster delete --ignore-not-found -f charts/testudo-velero-installer.yaml -f charts/testudo-access.yaml --timeout=3m
-        done
-        helm uninstall testudo -n disaster-system --wait
-        kubectl -n disaster-system wait --for=delete pod --all --timeout=2m",
+        "kubectl dr unprotect di/shop --yes --wait
+        kubectl dr uninstall testudo --site east --site west --yes",
     );
     assert_eq!(application(), before);
-    // No operator is left that would remove a finalizer.
-    terminal.does("kubectl delete namespace disaster-system --timeout=1m");
-    terminal.does("kubectl --context east -n velero get deployment/velero daemonset/node-agent");
+    let left = terminal.does(
+        "for cluster in hub east west; do kubectl --context $cluster get secrets,deployments,clusterrolebindings,crds -A -o name; done",
+    );
+    for gone in ["testudo", "kubeconfig", "s3", "deployment.apps/velero"] {
+        assert!(!left.contains(gone), "{gone}: {left}");
+    }
+    assert_eq!(left.matches("velero-repo-credentials").count(), 2, "{left}");
 }
 
 fn roles_allow_what_the_page_says(terminal: &Terminal) {

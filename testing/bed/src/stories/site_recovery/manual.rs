@@ -152,7 +152,7 @@ mod tests {
                 .unwrap()
                 .last()
                 .unwrap()
-                .starts_with("helm uninstall")
+                .starts_with("kubectl dr uninstall")
         );
         assert!(page.contains(&format!("export REGISTRY={}", crate::images::REGISTRY)));
     }

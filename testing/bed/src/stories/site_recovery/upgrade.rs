@@ -85,12 +85,12 @@ pub async fn uninstall() -> anyhow::Result<()> {
     specs::unchanged(East, "db01").await
 }
 
-/// Follows the quick install, on clusters from which the CRDs and namespaces of Site Recovery are deleted too.
+/// Follows the quick install, on clusters from which the namespaces that the uninstallation has kept are deleted too.
 pub async fn start_afresh() -> anyhow::Result<()> {
     for cluster in Cluster::ALL {
         let kubectl = format!("kubectl --context {}", cluster.name());
         command(&format!(
-            "{kubectl} get crd,namespace -o name | grep -E 'trilio|site-recovery|/dr-metro' | xargs {kubectl} delete"
+            "{kubectl} delete namespace site-recovery-system dr-metro --ignore-not-found"
         ))
         .await?;
     }

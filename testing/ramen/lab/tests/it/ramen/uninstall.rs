@@ -1,4 +1,4 @@
-//! The steps of "Uninstall Testudo or Ramen" in docs/install/uninstall.md.
+//! The operators are removed after their objects, in the order of `kubectl dr uninstall`.
 
 use anyhow::Result;
 use farshore_chart::{Chart, Release};
