@@ -246,6 +246,53 @@ test("the rule is changed, and then removed without its members", async ({ page 
 test.describe(() => {
   // Chromium logs the refusal.
   test.use({ cutsTheWire: true });
+  test("quick edits all count, and a draft outlives a link, a reload and the login, for its user only", async ({
+    page,
+    context,
+  }) => {
+    await open(page, "Plans and runs", "plans");
+    await page.getByRole("link", { name: "Edit" }).click();
+    const yaml = page.getByRole("textbox", { name: "YAML" });
+    for (const name of ["approval-2", "approval-3"]) {
+      await page.getByRole("button", { name: "Add an approval" }).click();
+      await expect(yaml).toHaveValue(new RegExp(name));
+    }
+    await page.getByRole("button", { name: "Change step approval-3" }).click();
+    // No response comes until both boxes are ticked, and the text is edited too.
+    let respond = () => {};
+    const held = new Promise<void>((resolve) => {
+      respond = resolve;
+    });
+    await page.route("**/preview", (route) => held.then(() => route.fallback()));
+    for (const name of ["erp", "approval-2"]) await page.getByRole("checkbox", { name, exact: true }).check();
+    await yaml.fill((await yaml.inputValue()).replace("900", "-5"));
+    respond();
+    const edited = /timeoutSeconds: -5.*name: approval-3\s+dependsOn:\s+- erp\s+- approval-2/s;
+    await expect(yaml).toHaveValue(edited);
+    await expect(yaml).toHaveAccessibleDescription(/spec.steps\[0\].timeoutSeconds: must be 10 to 86400/);
+
+    await go(page, "Operations");
+    await look(page, "plan-draft-left");
+    await page.getByRole("link", { name: "Continue editing" }).click();
+    await expect(yaml).toHaveValue(edited);
+    await page.reload();
+    await expect(yaml).toHaveValue(edited);
+    const logInAgain = async (token: string) => {
+      await expect(yaml).toHaveAccessibleDescription(/must be/);
+      await context.clearCookies();
+      await yaml.fill(`${await yaml.inputValue()}\n`);
+      await page.getByLabel("Token").fill(token);
+      await page.keyboard.press("Enter");
+    };
+    await logInAgain(lab.token);
+    await expect(page.getByRole("heading", { name: "Your unsaved changes are restored" })).toBeVisible();
+    await expect(yaml).toHaveValue(edited);
+    await look(page, "plan-draft-restored");
+    await logInAgain(await lab.user("colleague", "farshore-console-viewer"));
+    await expect(yaml).toHaveValue(/timeoutSeconds: 900/);
+    expect(await page.evaluate(() => JSON.stringify(sessionStorage))).not.toContain("approval-3");
+  });
+
   test("an edit names its mistake, overwrites no other, and is left to Git if that has the plan", async ({ page }) => {
     await open(page, "Plans and runs", "plans");
     await page.getByRole("link", { name: "Edit" }).click();
