@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 pub(crate) use self::before::{OCM, TLS};
 use self::finding::{Finding, Outcome, Report};
 use crate::cluster::{Access, Cluster, host};
-use crate::commands::plugin::commands_in;
+use crate::commands::plugin::with_context;
 use crate::exit::Exit;
 use crate::install::component::Component;
 use crate::install::site::{self, Site, SiteFlag};
@@ -107,7 +107,7 @@ pub async fn run(args: Args, access: &Access) -> anyhow::Result<()> {
         // The commands in a report reach the hub that was checked, also if that is not the current context.
         for finding in &mut report.checks {
             for text in std::iter::once(&mut finding.message).chain(&mut finding.fix) {
-                *text = commands_in(text, access.context.as_deref(), true);
+                *text = with_context(text, access.context.as_deref());
             }
         }
         Ok(report)
