@@ -139,14 +139,6 @@ impl Hub {
         parse(self.read(&path::<K>(namespace, name)?).await?)
     }
 
-    /// An object of a kind without namespaces.
-    pub async fn get_global<K: Kind>(&self, name: &str) -> Result<K> {
-        parse(
-            self.read(&format!("{}/{}", collection::<K>(None)?, checked(name)?))
-                .await?,
-        )
-    }
-
     pub async fn list<K: Kind>(&self, namespace: Option<&str>, labels: &str) -> Result<Vec<K>> {
         let query = form_urlencoded::Serializer::new(String::new())
             .append_pair("labelSelector", labels)

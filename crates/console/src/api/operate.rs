@@ -96,7 +96,3 @@ pub async fn propose(call: &Call, intent: &Intent) -> Result<Proposal> {
     let known = Known::Board(call.snapshot().await?);
     Ok(known.proposer(call).propose(intent).await)
 }
-
-pub async fn start(call: &Call, intent: &Intent) -> Result<Written> {
-    send(call, propose(call, intent).await?).await
-}

@@ -49,7 +49,7 @@ response_types! {
         /// The input that is wrong, by its name in the request, such as `targetCluster`.
         pub field: Option<String>,
         /// What removes it, or works instead.
-        pub action: Option<Action>,
+        pub action: Option<Box<Action>>,
     }
 
     /// What is in the way of a request.
@@ -124,7 +124,7 @@ impl Blocker {
 
     /// With the action that helps.
     pub fn then(mut self, action: Action) -> Self {
-        self.action = Some(action);
+        self.action = Some(Box::new(action));
         self
     }
 }

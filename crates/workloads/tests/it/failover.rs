@@ -138,8 +138,8 @@ fn a_planned_failover_from_a_site_that_any_engine_has_lost_is_refused_with_the_l
     for id in [GROUP, SHOP, PAY] {
         let refused = proposed(&all, planned(id));
         assert_eq!(
-            refused.blockers[0].action,
-            Some(unplanned(id).action()),
+            refused.blockers[0].action.as_deref(),
+            Some(&unplanned(id).action()),
             "{id}"
         );
         assert!(refused.writes.is_empty() && refused.destructive, "{id}");
@@ -397,7 +397,10 @@ fn an_instance_without_a_standby_returns_to_its_former_primary_only_with_force()
     let all = [config_without("east"), without_standby("shop")];
     let asked = proposed(&all, unplanned(SHOP));
     assert!(asked.writes.is_empty());
-    assert_eq!(asked.blockers[0].action, Some(forced(SHOP).action()));
+    assert_eq!(
+        asked.blockers[0].action.as_deref(),
+        Some(&forced(SHOP).action())
+    );
     assert_eq!(
         written(&proposed(&all, forced(SHOP)))["spec"]["operationType"],
         "undo"
@@ -442,8 +445,10 @@ fn a_group_that_is_halfway_goes_on_and_one_that_is_done_needs_a_standby() {
     all[2] = moved("b");
     let reprotect = Action::Reprotect { id: LEVELS.into() };
     assert_eq!(
-        proposed(&all, planned(LEVELS)).blockers[0].action,
-        Some(reprotect)
+        proposed(&all, planned(LEVELS)).blockers[0]
+            .action
+            .as_deref(),
+        Some(&reprotect)
     );
     let intent = Intent::Operate(Operate::new(LEVELS, OperationType::Reprotect));
     let proposal = decide(&all, &[], |cx| propose(cx, &intent));

@@ -63,7 +63,7 @@ fn a_second_test_joins_one_that_runs_and_never_one_that_has_its_result() {
         first["status"] =
             json!({"state": state, "clusters": ["west"], "completionTime": "2026-01-01T00:00:00Z"});
         let refused = drilled(&[first.clone()], json!({}));
-        let action = &refused.blockers[0].action;
+        let action = refused.blockers[0].action.as_deref();
         assert!(
             matches!(action, Some(Action::CleanUp { .. })),
             "{refused:?}"
