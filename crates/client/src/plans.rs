@@ -41,13 +41,6 @@ pub(crate) async fn answer_all(hub: &Client, queries: &[Query]) -> Vec<Seen<Valu
     stream::iter(reads).buffered(CONCURRENCY).collect().await
 }
 
-/// Fails unless the hub would accept this RecoveryRun. Its webhook checks the user's permissions for every step.
-pub async fn check_admission(hub: &Client, run: &Value) -> kube::Result<()> {
-    let path = rest::collection_of(run) + "?dryRun=All";
-    rest::create(hub, &path, run).await?;
-    Ok(())
-}
-
 async fn answer(hub: &Client, batch: &Batch<'_>, query: &Query) -> Seen<Value> {
     let of_operator = || Seen::Unknown("only the operator checks this".into());
     let Some(key) = query.key() else {
