@@ -66,7 +66,8 @@ pub fn covering_plan(cx: &Context, asked: &Failover) -> Option<CoveringPlan> {
         let failover = Failover {
             id: id_of(plan),
             to: Some(target.clone()),
-            failback: is_home && !asked.unplanned,
+            // Only a failback gives an instance the standby that it needs to return. As an action, it has no force.
+            failback: is_home && !asked.unplanned && !asked.force,
             ..asked.clone()
         };
         let mut leaving = covered(cx.objects, plan, mode(&failover));

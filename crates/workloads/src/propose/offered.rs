@@ -108,12 +108,8 @@ pub fn resolve(cx: &Context, chosen: &Chosen) -> Result<Resolved, Blocker> {
     }
 }
 
-fn of_failover(cx: &Context, mut asked: Failover) -> Resolved {
+fn of_failover(cx: &Context, asked: Failover) -> Resolved {
     use ActionOption::{Force, Lossless, Queue, Reason, Unplanned};
-    if let Some(plan) = cx.objects.by_id::<RecoveryPlan>(&asked.id) {
-        // Only a failback gives Testudo's instances the standby that they need to return.
-        asked.failback |= !asked.unplanned && asked.to.as_ref() == Some(&plan.spec.primary.name);
-    }
     let (proposal, covering) = (
         failover::propose(cx, &asked),
         failover::covering_plan(cx, &asked),
