@@ -4,6 +4,7 @@ import { Alert, List, ListItem, Spinner, Title } from "@patternfly/react-core";
 import { useQuery } from "@tanstack/react-query";
 import { type ReactNode, useEffect, useState } from "react";
 import { Problem, type Schema } from "../api/client";
+import { useSettled } from "../api/settled";
 import { byName, Listing } from "../parts/Listing";
 import { Failure, Sentences } from "../parts/Message";
 import { Facts } from "../parts/Screen";
@@ -16,15 +17,17 @@ const LATE = 2000;
 const isRefusal = (error: Error | null): error is Problem =>
   error instanceof Problem && error.code >= 400 && error.code < 500;
 
-/** Keeps a preview current. `terms` is all that it depends on. */
+/** Keeps a preview current, once typing pauses. `terms` is all that it depends on. */
 export function usePreview<T extends Schema["Plan"]>(terms: unknown[], ask: (signal: AbortSignal) => Promise<T>) {
+  const key = JSON.stringify(terms);
   const { data, error, isPending } = useQuery({
     queryKey: ["plan", ...terms],
     queryFn: () => ask(AbortSignal.timeout(20_000)),
+    enabled: useSettled(key) === key,
     gcTime: 0,
     refetchInterval: (query) => (isRefusal(query.state.error) ? false : 5000),
   });
-  const [key, [late, setLate]] = [JSON.stringify(terms), useState<string>()];
+  const [late, setLate] = useState<string>();
   useEffect(() => {
     const timer = setTimeout(() => setLate(key), LATE);
     return () => clearTimeout(timer);

@@ -33,10 +33,10 @@ export const FormBlockers = createContext<{
   register: () => () => {},
 });
 
-/** What the form's blockers report about a field. The caller has to show it. */
-export function useProblem(name: string | undefined, label: string) {
+/** What the form's blockers report about a field. The caller has to show it. With a label, the form only points to it. */
+export function useProblem(name: string | undefined, label?: string) {
   const { blockers, register } = useContext(FormBlockers);
-  useEffect(() => (name ? register(name, label) : undefined), [register, name, label]);
+  useEffect(() => (name && label ? register(name, label) : undefined), [register, name, label]);
   const own = name ? blockers.filter((blocker) => isAbout(blocker, name)) : [];
   return [...new Set(own.map(({ message }) => message))].join(" ") || undefined;
 }
@@ -147,7 +147,8 @@ export function Tick({
   onChange,
   isDisabled,
 }: Control<boolean> & { help?: string; isDisabled?: boolean }) {
-  const [id, problem] = [useId(), useProblem(name, label)];
+  // A blocker that a checkbox removes is no typing error, so the form shows it too.
+  const [id, problem] = [useId(), useProblem(name)];
   return (
     <Checkbox
       id={id}
