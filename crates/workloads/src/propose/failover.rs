@@ -111,20 +111,25 @@ pub(super) fn propose(cx: &Context, asked: &Failover) -> Proposal {
     proposal
 }
 
-fn of_plan(cx: &Context, asked: &Failover) -> Proposal {
+/// The run that the failover of a plan stands for.
+pub fn new_run(cx: &Context, asked: &Failover) -> NewRun {
     let row = cx.board.plans.iter().find(|row| row.id == asked.id);
     let mut to = asked.to.clone();
     if to.is_none() && !asked.failback {
         to = row.and_then(|row| row.target_cluster.clone());
     }
-    let new = NewRun {
+    NewRun {
         to,
         force: asked.force,
         reason: asked.reason.clone(),
         generation: asked.plan_generation,
         skip_preview: asked.skip_preview,
         ..NewRun::new(&asked.id, mode(asked))
-    };
+    }
+}
+
+fn of_plan(cx: &Context, asked: &Failover) -> Proposal {
+    let new = new_run(cx, asked);
     let mut proposal = run::propose(cx, &new);
     if asked.queue || asked.timeout_seconds.is_some() {
         let warning = "Queueing and the timeout do not apply to a plan's workloads.";
