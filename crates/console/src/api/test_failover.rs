@@ -113,11 +113,8 @@ pub async fn plan<O: Options>(call: Call, options: O) -> Result<Plan> {
     Ok(propose(&call, options).await?.into())
 }
 
-/// The preview has the forecasts, and its reader decides.
 pub async fn start<O: Options>(call: Call, options: O) -> Result<Written> {
-    let mut proposal = propose(&call, options).await?;
-    proposal.overrule_forecasts();
-    operate::send(&call, proposal).await
+    operate::send(&call, propose(&call, options).await?).await
 }
 
 async fn clean_up<K: Kind + Send + Sync + 'static>(call: &Call) -> Result<Written> {

@@ -83,7 +83,10 @@ fn fill(
     let copy = copy.map_err(|why| invalid("copy", why))?;
     let workload = points::workload(cx, id)?;
     let point = points::select(&workload, id, &given.point, &vms)?;
-    // A copy needs only the point's site, and has no check that `force` overrides.
+    if copy.is_some() && (given.unplanned || given.force) {
+        let warning = "A copy needs only the point's site, so unplanned and force have no effect.";
+        proposal.warnings.push(warning.into());
+    }
     let asked = Restore {
         point: &point,
         planned: !given.unplanned || copy.is_some(),

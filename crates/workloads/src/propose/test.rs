@@ -142,7 +142,7 @@ fn check_site(cx: &Context, id: &str, point: Option<&Point>, proposal: &mut Prop
         .unusable(subject.map_or("", |subject| &subject.pair));
     if let Some(found) = unusable.into_iter().find(|found| found.cluster == site) {
         let unreachable = || format!("Cluster {site} is unreachable, and the test runs there.");
-        let blocker = Blocker::would_fail(found.rejection.unwrap_or_else(unreachable));
+        let blocker = Blocker::conflict(found.rejection.unwrap_or_else(unreachable));
         if !proposal.blockers.contains(&blocker) {
             proposal.blockers.push(blocker);
         }
@@ -234,7 +234,7 @@ fn check_members(cx: &Context, asked: &Test, proposal: &mut Proposal) -> Result<
     let Some(row) = rows.find(|row| row.subject.id == asked.id) else {
         return Ok(());
     };
-    let vms = Vec::from_iter(cx.board.vms.iter().filter(|vm| {
+    let mut vms = Vec::from_iter(cx.board.vms.iter().filter(|vm| {
         vm.subject.namespace == row.subject.namespace
             && vm.group.as_ref() == Some(&row.subject.name)
     }));
@@ -253,12 +253,23 @@ fn check_members(cx: &Context, asked: &Test, proposal: &mut Proposal) -> Result<
     if asked.point.is_some() {
         return Ok(());
     }
+    if !asked.vms.is_empty() {
+        vms.retain(|vm| {
+            asked
+                .vms
+                .iter()
+                .any(|name| vm.vm.rsplit('/').next() == Some(name.as_str()))
+        });
+    }
     if vms.iter().any(|vm| vm.split_brain.is_some()) {
         let why = "A VM of the group is in split brain. Resolve that first.";
         let id = asked.id.clone();
-        let blocker = Blocker::would_fail(why).then(Action::Explain { id });
+        let blocker = Blocker::conflict(why).then(Action::Explain { id });
         proposal.blockers.push(blocker);
-    } else if row.subject.exposure == Exposure::Everything {
+    } else if vms
+        .iter()
+        .any(|vm| vm.subject.exposure == Exposure::Everything)
+    {
         let warning = "The standby has no usable replica of every VM yet. The test needs one.";
         proposal.warnings.push(warning.into());
     }
@@ -337,7 +348,7 @@ fn drill(
     proposal.warnings.push(isolation_of_pods(asked));
     if joined::<DisasterDrill>(cx, namespace, &json!(spec), &asked.id)?.is_none() {
         let refusals = drill_refusals(cx, &DisasterDrill::new(name, spec.clone()), members);
-        // Wrong input comes before a forecast, which a user may overrule.
+        // The first blocker becomes the error of a request, so wrong input comes first.
         proposal.blockers.splice(0..0, refusals);
     }
     let mut new = request::new::<DisasterDrill>(cx.objects, namespace, (name, "drill"), spec);
