@@ -30,6 +30,9 @@ pub struct ChosenAction {
     reason: Option<String>,
     /// From the preview. The request is refused if the plan has changed since.
     plan_generation: Option<i64>,
+    /// Requests it also if it is expected to fail, or if no preview is available. The operator still checks it.
+    #[serde(default)]
+    skip_preview: bool,
 }
 
 response_types! {
@@ -78,8 +81,8 @@ pub async fn plan(call: Call, asked: ChosenAction) -> Result<ActionPlan> {
     })
 }
 
-/// What is only expected to fail is requested: the preview has shown that, and the operator decides.
 pub async fn start(call: Call, asked: ChosenAction) -> Result<Written> {
+    let skip_preview = asked.skip_preview;
     let Resolved {
         mut proposal,
         moves_more,
@@ -90,8 +93,8 @@ pub async fn start(call: Call, asked: ChosenAction) -> Result<Written> {
             "A recovery plan covers this workload and others. Request the action of the preview to run it, or set ignorePlans.",
         ));
     }
-    proposal.overrule_forecasts();
-    if !proposal.writes.is_empty() {
+    if skip_preview && !proposal.writes.is_empty() {
+        proposal.overrule_forecasts();
         proposal
             .blockers
             .retain(|blocker| blocker.kind != BlockerKind::Unavailable);

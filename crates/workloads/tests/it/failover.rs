@@ -240,6 +240,21 @@ fn a_workload_fails_over_by_its_plan_unless_the_user_chooses_otherwise() {
 }
 
 #[test]
+fn what_a_run_has_left_on_a_lost_site_starts_without_the_plan() {
+    let mut all = vec![
+        config_without("east"),
+        instance("shop"),
+        plan("night", "shop"),
+    ];
+    assert_eq!(proposed(&all, unplanned(SHOP)).subject, PLAN);
+    all.push(json!({
+        "kind": "RecoveryRun", "metadata": {"namespace": "dr-plans", "name": "one"}, "spec": {"planRef": {"name": "night"}, "mode": "Unplanned"},
+        "status": {"phase": "Failed", "targetCluster": "west", "completionTime": "2026-01-01T00:05:00.000000Z"},
+    }));
+    assert_eq!(proposed(&all, unplanned(SHOP)).subject, SHOP);
+}
+
+#[test]
 fn a_plan_whose_steps_have_not_followed_its_workloads_can_be_finished() {
     let mut night = plan("night", "shop");
     let job = json!({"name": "job", "job": {"template": {"spec": {"template": {"spec": {"containers": []}}}}}});

@@ -106,7 +106,7 @@ impl EngineChecks {
         let lacks = own
             .data_at_risk
             .iter()
-            .filter(|line| Line::from(*line) == Line::LeftBehind);
+            .filter(|line| engine == Engine::SiteRecovery && Line::from(*line) == Line::LeftBehind);
         self.cautions
             .extend(lacks.map(|line| format!("{name}: {line}")));
     }

@@ -114,6 +114,11 @@ fn action(verb: &str, id: &str) -> (&'static str, Value) {
     ("/actions", json!({"action": {"verb": verb, "id": id}}))
 }
 
+fn without_preview((path, mut body): (&'static str, Value)) -> (&'static str, Value) {
+    body["skipPreview"] = true.into();
+    (path, body)
+}
+
 /// As Site Recovery and Testudo report them.
 fn ends() -> Vec<(Value, bool)> {
     let end = |state: &str| {
@@ -146,7 +151,7 @@ fn of_groups() -> Vec<Case> {
             name: "a group's planned failover",
             objects: group("east"),
             command: "failover pg/shop --skip-preview --yes",
-            request: failover(GROUP, false),
+            request: without_preview(failover(GROUP, false)),
             plan: run("protectionGroup", "Planned"),
             kind: "FailoverRequest",
             spec: json!({"targetCluster": "west", "failoverType": "planned", "force": false}),
@@ -166,7 +171,7 @@ fn of_groups() -> Vec<Case> {
             name: "a group's failback",
             objects: [group("west"), vec![earlier]].concat(),
             command: "failback pg/shop --skip-preview --yes",
-            request: action("failback", GROUP),
+            request: without_preview(action("failback", GROUP)),
             plan: run("protectionGroup", "Failback"),
             kind: "FailoverRequest",
             spec: json!({"targetCluster": "east", "failoverType": "planned"}),
