@@ -6,7 +6,7 @@ use std::time::Duration;
 use farshore_common::{Cause, object, words};
 use farshore_runtime::failure::{cause_of, timed_out};
 use farshore_site_recovery_api::{
-    DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, ProtectionZone,
+    DRBDReplicationPolicy, GROUP, ProtectionGroup, ProtectionRequest, ProtectionZone,
 };
 use farshore_workloads::board::objects::namespace_of;
 use farshore_workloads::propose::protect::survey::{Survey, Surveyor};
@@ -18,7 +18,7 @@ use futures::future::join_all;
 use jiff::Timestamp;
 use kube::Client;
 use kube::api::DeleteParams;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use crate::operations::{Sender, blocker};
@@ -183,6 +183,9 @@ pub async fn prepare_unprotect(
             return Err(refusal.clone());
         }
         let groups = Vec::from_iter(proposal.writes.extract_if(.., is_group));
+        if !groups.is_empty() {
+            check_permission(sender.hub, zone, asked).await?;
+        }
         left.extend(
             groups
                 .iter()
@@ -218,6 +221,29 @@ pub async fn prepare_unprotect(
         .await
         .map_err(|unsent| blocker(&unsent.error))?;
     Ok(proposal)
+}
+
+/// A member's deletion cannot be tried before it has left its group, and then it could not fail over.
+async fn check_permission(
+    hub: &Client,
+    zone: &ProtectionZone,
+    asked: &UnprotectVms,
+) -> Result<(), Blocker> {
+    let namespace = namespace_of(zone);
+    for request in &asked.requests {
+        let name = object::name(&request.metadata);
+        for verb in ["patch", "delete"] {
+            let what = json!({ "verb": verb, "group": GROUP, "resource": "protectionrequests" });
+            let is_allowed = rest::allowed(hub, None, what, (namespace, name)).await;
+            if !is_allowed.map_err(|error| blocker(&error))? {
+                let why = format!(
+                    "You lack the permission to {verb} ProtectionRequest {namespace}/{name}. Nothing was changed."
+                );
+                return Err(Blocker::new(BlockerKind::Forbidden, why));
+            }
+        }
+    }
+    Ok(())
 }
 
 async fn try_delete(hub: &Client, collection: String, name: &str) -> kube::Result<Value> {

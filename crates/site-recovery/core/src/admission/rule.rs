@@ -115,7 +115,7 @@ pub fn judge(
         );
     }
     super::verdict(
-        parsed.map_err(|(field, why)| Denial::invalid(field, why)),
+        parsed.map_err(|why| Denial::invalid(&why.path(), why.to_string())),
         warnings,
     )
 }

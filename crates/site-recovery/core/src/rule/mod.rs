@@ -218,7 +218,7 @@ fn preconditions<'a>(
     survey: &Survey<'a>,
 ) -> Result<(Settings, &'a str), State> {
     let settings = Settings::parse(rule, Some(&seen.zone))
-        .map_err(|(_, why)| (reasons::INVALID, format!("{why}.")))?;
+        .map_err(|why| (reasons::INVALID, format!("{why}.")))?;
     if let Some(failover) = &seen.locked_by {
         let message = format!("The rule is paused until FailoverRequest {failover} has ended.");
         return Err((reasons::FAILOVER_IN_PROGRESS, message));

@@ -1,6 +1,7 @@
 //! A rule with its fields parsed. Admission, the CLI and the reconciler refuse the same ones.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use farshore_common::schedule::Schedule;
 use farshore_common::{text, time};
@@ -28,19 +29,64 @@ enum Restarts {
     Never,
 }
 
-/// The path of a field, and a sentence about it.
-pub type Invalid = (&'static str, String);
+/// A field of a rule that can be wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Field {
+    Namespaces,
+    SourceCluster,
+    Selector,
+    Window,
+    WindowSchedule,
+    WindowDuration,
+    StartOrder,
+}
+
+impl Field {
+    /// Its path within the rule.
+    pub fn path(self) -> &'static str {
+        match self {
+            Self::Namespaces => "namespaces",
+            Self::SourceCluster => "sourceCluster",
+            Self::Selector => "selector",
+            Self::Window => "window",
+            Self::WindowSchedule => "window.schedule",
+            Self::WindowDuration => "window.duration",
+            Self::StartOrder => "startOrder",
+        }
+    }
+}
+
+/// What is wrong with a rule.
+#[derive(Clone, Debug)]
+pub struct Invalid {
+    pub field: Field,
+    /// The rest of a sentence whose subject is the field.
+    pub clause: String,
+}
+
+impl Invalid {
+    /// The field's path within the group.
+    pub fn path(&self) -> String {
+        format!("spec.rule.{}", self.field.path())
+    }
+}
+
+impl fmt::Display for Invalid {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.path(), self.clause)
+    }
+}
 
 impl Settings {
     /// Without a zone, `sourceCluster` is not checked.
     pub fn parse(rule: &Rule, zone: Option<&ProtectionZone>) -> Result<Self, Invalid> {
-        let invalid = |field: &'static str, why: String| (field, format!("{field} {why}"));
+        let invalid = |field: Field, clause: String| Invalid { field, clause };
         let is_namespace = |it: &str| text::is_name(it) && it.len() <= 63 && !it.contains('.');
         if let Some(wrong) = rule.namespaces.iter().find(|it| !is_namespace(it)) {
             let why = format!(
                 "has {wrong:?}, which is not the name of a namespace; list each by its name"
             );
-            return Err(invalid("spec.rule.namespaces", why));
+            return Err(invalid(Field::Namespaces, why));
         }
         if let (Some(source), Some(zone)) = (&rule.source_cluster, zone)
             && zone.cluster(source).is_none()
@@ -49,30 +95,32 @@ impl Settings {
                 "is {source:?}; set it to {}",
                 zone.cluster_names().join(" or ")
             );
-            return Err(invalid("spec.rule.sourceCluster", why));
+            return Err(invalid(Field::SourceCluster, why));
         }
         let selector = Selector::parse(rule.selector.as_deref().unwrap_or_default())
-            .map_err(|why| invalid("spec.rule.selector", format!("is invalid: {why}")))?;
+            .map_err(|why| invalid(Field::Selector, format!("is invalid: {why}")))?;
         let restarts = match (rule.restart(), &rule.window) {
             (Restart::InWindow, Some(window)) => {
-                let schedule = Schedule::parse(&window.schedule, None).map_err(|why| {
-                    invalid("spec.rule.window.schedule", format!("is invalid: {why}"))
+                let schedule = Schedule::parse(&window.schedule, None)
+                    .map_err(|why| invalid(Field::WindowSchedule, format!("is invalid: {why}")))?;
+                let length = time::signed_duration(&window.duration).map_err(|why| {
+                    invalid(
+                        Field::WindowDuration,
+                        format!("is {:?}: {why}", window.duration),
+                    )
                 })?;
-                const FIELD: &str = "spec.rule.window.duration";
-                let length = time::signed_duration(&window.duration)
-                    .map_err(|why| (FIELD, why.in_field(FIELD, &window.duration)))?;
                 if length < SHORTEST_WINDOW {
-                    return Err(invalid(FIELD, "must be at least 5m".into()));
+                    return Err(invalid(Field::WindowDuration, "must be at least 5m".into()));
                 }
                 Restarts::During(schedule, length)
             }
             (Restart::InWindow, None) => {
-                let why = "is required when spec.rule.restart is InWindow";
-                return Err(invalid("spec.rule.window", why.into()));
+                let why = "is required when restart is InWindow";
+                return Err(invalid(Field::Window, why.into()));
             }
             (_, Some(_)) => {
-                let why = "has no effect unless spec.rule.restart is InWindow";
-                return Err(invalid("spec.rule.window", why.into()));
+                let why = "has no effect unless restart is InWindow";
+                return Err(invalid(Field::Window, why.into()));
             }
             (Restart::Now, None) => Restarts::Always,
             (_, None) => Restarts::Never,
@@ -81,7 +129,7 @@ impl Settings {
         let waves = waves.collect::<Result<_, _>>();
         Ok(Self {
             selector,
-            waves: waves.map_err(|why| invalid("spec.rule.startOrder", why))?,
+            waves: waves.map_err(|why| invalid(Field::StartOrder, why))?,
             restarts,
         })
     }

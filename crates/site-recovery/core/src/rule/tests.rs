@@ -444,9 +444,8 @@ fn an_invalid_field_is_named() {
         if rule["namespaces"].is_null() {
             rule["namespaces"] = json!(["erp"]);
         }
-        let (path, message) = Settings::parse(&typed(rule), Some(&at_once().zone)).unwrap_err();
-        assert_eq!(path, format!("spec.rule.{field}"));
-        assert!(message.starts_with(path), "{message}");
+        let wrong = Settings::parse(&typed(rule), Some(&at_once().zone)).unwrap_err();
+        assert_eq!(wrong.path(), format!("spec.rule.{field}"), "{wrong}");
     }
 }
 

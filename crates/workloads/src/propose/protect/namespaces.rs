@@ -122,7 +122,9 @@ impl ProtectNamespaces {
             let mut schedule = format!("{DEFAULT_SCHEDULE:?}");
             if let Some(name) = given.as_deref().or(text::given(default)) {
                 let usable = policies.iter().filter(|policy| {
-                    policy.spec.type_ == type_ && policy.spec.state == PolicyState::Enabled
+                    // The config's own policy is no input of this request.
+                    policy.spec.type_ == type_
+                        && (policy.spec.state == PolicyState::Enabled || given.is_none())
                 });
                 let usable = Vec::from_iter(usable);
                 let Some(policy) = usable
@@ -139,6 +141,11 @@ impl ProtectNamespaces {
                     continue;
                 };
                 schedule = format!("{:?} ({name})", policy.spec.schedule);
+                if policy.spec.state != PolicyState::Enabled {
+                    let warning =
+                        format!("DisasterPolicy {name} is disabled, so it starts no {type_}.");
+                    proposal.warnings.push(warning);
+                }
             }
             if let Some(given) = given {
                 spec[field] = json!(given);

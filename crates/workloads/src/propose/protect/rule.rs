@@ -3,7 +3,7 @@
 use farshore_common::meta;
 use farshore_site_recovery_api::rule::Rule;
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionZone};
-use farshore_site_recovery_core::rule::settings::Settings;
+use farshore_site_recovery_core::rule::settings::{Field, Invalid, Settings};
 use serde_json::{Value, json};
 
 use super::group::check_name;
@@ -13,51 +13,25 @@ use crate::propose::proposal::{Blocker, Proposal, Write};
 use crate::propose::request::{manifest, same};
 use crate::{fleet, git};
 
-/// The inputs of a rule: the path in its spec, the name in a request, and the name in a sentence.
-const INPUTS: [(&str, &str, &str); 8] = [
-    (
-        "spec.rule.window.schedule",
-        "window.schedule",
-        "the window's schedule",
-    ),
-    (
-        "spec.rule.window.duration",
-        "window.duration",
-        "the window's duration",
-    ),
-    ("spec.rule.window", "window", "a window"),
-    ("spec.rule.restart", "restart", "the time of restarts"),
-    (
-        "spec.rule.namespaces",
-        "namespaces",
-        "the list of namespaces",
-    ),
-    ("spec.rule.selector", "selector", "the selector"),
-    (
-        "spec.rule.sourceCluster",
-        "sourceCluster",
-        "the source cluster",
-    ),
-    ("spec.rule.startOrder", "startOrder", "the start order"),
-];
-
 /// The input that is wrong, as admission would find it.
-pub fn check(rule: &Rule, zone: Option<&ProtectionZone>) -> Result<(), Blocker> {
+fn check(rule: &Rule, zone: &ProtectionZone) -> Result<(), Blocker> {
     check_namespaces(&rule.namespaces)?;
-    let Err((path, mut why)) = Settings::parse(rule, zone) else {
+    let Err(Invalid { field, clause }) = Settings::parse(rule, Some(zone)) else {
         return Ok(());
     };
-    let mut field = "";
-    for (input, in_request, in_words) in INPUTS {
-        why = why.replace(input, in_words);
-        if input == path {
-            field = in_request;
-        }
-    }
-    if let Some(first) = why.get_mut(..1) {
-        first.make_ascii_uppercase();
-    }
-    Err(Blocker::invalid(field, why + "."))
+    let subject = match field {
+        Field::Namespaces => "The list of namespaces",
+        Field::SourceCluster => "The source cluster",
+        Field::Selector => "The selector",
+        Field::Window => "A window",
+        Field::WindowSchedule => "The window's schedule",
+        Field::WindowDuration => "The window's duration",
+        Field::StartOrder => "The start order",
+    };
+    Err(Blocker::invalid(
+        field.path(),
+        format!("{subject} {clause}."),
+    ))
 }
 
 /// A rule for a new or an existing group.
@@ -76,7 +50,7 @@ impl SetRule {
         let subject = id::<ProtectionGroup>(namespace, name);
         let mut proposal = Proposal::new(&subject, format!("Store a rule on group {name}"));
         proposal.blockers.extend(check_name("group", name).err());
-        proposal.blockers.extend(check(rule, Some(zone)).err());
+        proposal.blockers.extend(check(rule, zone).err());
         let Some(group) = stored else {
             let metadata = json!({ "namespace": namespace, "name": name });
             let new = manifest::<ProtectionGroup>(metadata, fleet::spec(rule, None));

@@ -3,7 +3,7 @@
 use farshore_common::{conditions, meta, words};
 use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_api::conditions::{AVAILABLE, PEER_READY};
-use farshore_site_recovery_api::meta::annotations::{KEEP_STANDBY, RETIRE};
+use farshore_site_recovery_api::meta::annotations::{ABANDON_STANDBY, KEEP_STANDBY, RETIRE};
 use farshore_site_recovery_api::protection_group::GroupMember;
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
 use farshore_site_recovery_core::admission::protection_request::{
@@ -35,7 +35,10 @@ impl UnprotectVms {
     pub fn propose(&self, zone: &ProtectionZone, groups: &[ProtectionGroup]) -> Proposal {
         let vms = words::list_by(&self.requests, |request| request.vm().to_string());
         let subject = self.requests.first().map(id_of).unwrap_or_default();
-        let replica = if self.keeps_standby {
+        let is_kept = |request: &ProtectionRequest| {
+            self.keeps_standby || meta::annotation(&request.metadata, KEEP_STANDBY) == "true"
+        };
+        let replica = if self.requests.iter().all(is_kept) {
             "is no longer updated"
         } else {
             "is deleted"
@@ -79,7 +82,7 @@ impl UnprotectVms {
         for cluster in zone.cluster_names() {
             if probe_of(zone, cluster).is_some_and(|probe| !probe.reachable) {
                 proposal.warnings.push(format!(
-                    "Cluster {cluster} is unreachable. The removal waits until it is back, and then continues by itself: a running VM is stopped at that time. You cannot cancel that."
+                    "Cluster {cluster} is unreachable. The removal waits until it is back, and then continues by itself: a running VM is stopped at that time. You cannot cancel that. If the cluster is destroyed, annotate the request with {ABANDON_STANDBY}={cluster}."
                 ));
             }
         }
