@@ -53,7 +53,9 @@ export function ActionDialog({ action: offered, label, remedy }: Props) {
   const noForce = useMissingPermission(namespaceOf(offered.id), "force");
   const forceLack = last?.action && "id" in last.action && last.action.id?.startsWith("protectiongroups/") && noForce;
   const submit = () => {
-    const body = { ...asked, action, planGeneration: plan?.planGeneration, reason: reason.trim() || null };
+    // The dialog submits these only with your consent.
+    const skipPreview = !plan || plan.problems.length > 0;
+    const body = { ...asked, action, skipPreview, planGeneration: plan?.planGeneration, reason: reason.trim() || null };
     return answer(api.POST("/actions", { body })).then(toOperation);
   };
   const remedies = new Map(plan?.problems.flatMap(({ action }) => (action ? [[JSON.stringify(action), action]] : [])));
