@@ -171,7 +171,7 @@ pub(crate) fn authorize_run(
         Some(author) => authorize(user, &[(RUN_VERB, plan.clone())], facts)
             .and_then(|()| authorize(author, &authored, facts)),
         None => Err(Refused::Denied(
-            "a restored plan has no author until its spec is changed".into(),
+            "it has no author, because it was restored or is being deleted".into(),
         )),
     };
     delegated.map_err(|refused| match refused {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::access::{self, Refused};
 use crate::facts::{Facts, Key, PLAN};
 use crate::graph::{self, is_in};
-use crate::own_run::author;
+use crate::own_run::{author, awaits_author};
 use crate::steps::consent;
 use crate::{points, run, validate};
 
@@ -66,16 +66,19 @@ pub fn plan_warning(change: &Change<RecoveryPlan>) -> Option<String> {
 
 /// Validates a plan, and records who has changed its spec.
 pub fn plan(change: &Change<RecoveryPlan>, user: &User, facts: &Facts) -> Admission {
+    // Whoever removes the mark of a restored plan answers for all of its steps.
+    let adopts = matches!(change, Change::Update { old, new }
+        if awaits_author(old) && meta::annotation(&new.metadata, RESTORED).is_empty());
     let (new, author) = match change {
         Change::Delete { .. } => return Ok(Vec::new()),
-        Change::Update { old, new } if old.spec == new.spec => {
+        Change::Update { old, new } if old.spec == new.spec && !adopts => {
             (new, meta::annotation(&old.metadata, AUTHOR).into())
         }
         Change::Create { new } | Change::Update { new, .. } => {
             let spec = &new.spec;
             validate::plan(spec).map_err(|why| invalid(&why.field, why.why))?;
             let old = match change {
-                Change::Update { old, .. } => Some(&old.spec),
+                Change::Update { old, .. } if !adopts => Some(&old.spec),
                 _ => None,
             };
             let mut needed = access::to_plan(spec, meta::namespace(&new.metadata));

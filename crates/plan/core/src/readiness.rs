@@ -9,7 +9,7 @@ use farshore_plan_api::plan::{
     Check, Mode, RecoveryPlanSpec, RecoveryPlanStatus, Verification, condition, reason,
 };
 use farshore_plan_api::run::{Action, Phase, State};
-use farshore_plan_api::{RecoveryPlan, RecoveryRun, SCHEDULED};
+use farshore_plan_api::{RESTORED, RecoveryPlan, RecoveryRun, SCHEDULED};
 use jiff::Timestamp;
 use serde::de::IgnoredAny;
 use serde_json::json;
@@ -17,7 +17,7 @@ use serde_json::json;
 use crate::access::{self, Refused};
 use crate::dns::endpoint;
 use crate::facts::{Command, Facts, Key, PLAN, RUN, Settings};
-use crate::own_run::{author, own_run, run_name};
+use crate::own_run::{author, awaits_author, own_run, run_name};
 use crate::trigger::{self, Writes};
 use crate::{changes, checks, copies, graph, permissions, predict};
 
@@ -58,6 +58,22 @@ fn report_author(
             plan.metadata.generation,
             now,
         ),
+        None if awaits_author(plan) && !needed.is_empty() => {
+            let (namespace, name) = meta::namespace_and_name(&plan.metadata);
+            let message = format!(
+                "The plan was restored from a site, so it has no author. Only users who may create its Jobs and change its names can run it. Review those, and become its author. Run: kubectl -n {namespace} annotate recoveryplan {name} {RESTORED}-"
+            );
+            let (type_, generation) = (condition::EXCEEDS_AUTHOR, plan.metadata.generation);
+            conditions::set(
+                all,
+                type_,
+                Truth::True,
+                "NoAuthor",
+                message,
+                generation,
+                now,
+            );
+        }
         Some(Err(Refused::Unknown(_))) => {}
         Some(Ok(())) | None => conditions::remove(all, condition::EXCEEDS_AUTHOR),
     }

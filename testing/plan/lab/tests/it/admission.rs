@@ -4,8 +4,8 @@ use anyhow::Result;
 use farshore_chart::{CONSOLE, Chart, Release};
 use farshore_lab::processes::account_token;
 use farshore_lab::scenario::pass;
-use farshore_plan_api::AUTHOR;
 use farshore_plan_api::run::{Phase, State};
+use farshore_plan_api::{AUTHOR, RESTORED};
 use farshore_plan_lab::CombinedLab;
 use farshore_plan_lab::plans::{Planner, example};
 use serde_json::json;
@@ -205,6 +205,23 @@ async fn nothing_in_a_manifest_gets_an_author_past_the_webhook() -> Result<()> {
     let patch = json!({ "metadata": { "annotations": forged }, "status": { "checks": "x" } });
     refusal(planner.plans.patch("shop", patch).await, "status.checks");
     assert_eq!(author().await?, real);
+
+    // A restored plan has no author, until a user who may do its steps removes the mark.
+    planner.plans.delete("shop").await?;
+    pass(30).await;
+    let mut plan = example()?;
+    plan["metadata"]["annotations"] = json!({ RESTORED: "true" });
+    planner.plans.create(plan).await?;
+    planner
+        .plan_until("the reason NoAuthor", |plan| {
+            plan["status"].to_string().contains("NoAuthor")
+        })
+        .await?;
+    let adopt = json!({ "metadata": { "annotations": { RESTORED: null } } });
+    let user = alice(&lab, "get").await?;
+    refusal(user.plans.patch("shop", adopt.clone()).await, "may not");
+    planner.plans.patch("shop", adopt).await?;
+    assert!(author().await?.contains("username"));
     Ok(())
 }
 
