@@ -89,7 +89,7 @@ function useDialog({ action, label }: Props["offer"]) {
     }
     case "createGroup": {
       const zone = board.zones.find(({ namespace }) => namespace === action.namespace);
-      return zone && <GroupEditor key={key} zone={zone.name} />;
+      return zone && <GroupEditor key={key} zone={zone.name} first={action.vm} />;
     }
     default:
       return null;

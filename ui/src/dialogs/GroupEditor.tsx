@@ -38,8 +38,10 @@ function NumberCell({ name, label, value, onChange }: NumberProps) {
   );
 }
 
-/** Creates a group in a zone, or changes `group`. */
-export function GroupEditor({ zone, group }: { zone: string; group?: Schema["Group"] }) {
+const FIRST_WAVE: Place = { startOrder: "0", startDelaySeconds: "0" };
+
+/** Creates a group in a zone, or changes `group`. `first` is a VM that is already chosen, as namespace/name. */
+export function GroupEditor({ zone, group, first }: { zone: string; group?: Schema["Group"]; first?: string }) {
   const vms = useBoard().vms.filter((vm) => vm.zone === zone && (!vm.group || vm.group === group?.name));
   const [name, setName] = useState("");
   const [objective, setObjective] = useState(`${group?.rpoTargetSeconds ?? 0}s`);
@@ -48,7 +50,7 @@ export function GroupEditor({ zone, group }: { zone: string; group?: Schema["Gro
       new Map<string, Place>(
         group?.members.flatMap(({ request, startOrder, startDelaySeconds }) =>
           request ? [[request, { startOrder: String(startOrder), startDelaySeconds: String(startDelaySeconds) }]] : [],
-        ),
+        ) ?? vms.filter(({ vm }) => vm === first).map(({ name }) => [name, FIRST_WAVE]),
       ),
   );
   const change = (request: string, place?: Place) => {
@@ -109,6 +111,7 @@ export function GroupEditor({ zone, group }: { zone: string; group?: Schema["Gro
       isReady={members.length > 0 && (!!group || (name !== "" && !nameProblem(name)))}
       submit={submit}
       blockers={blockers}
+      risk={leaving.length > 0 && <p>{few(leaving)} will no longer fail over with the group.</p>}
     >
       {!group && <Field label="Name" name="name" problem={nameProblem(name)} value={name} onChange={setName} />}
       <Field
@@ -119,11 +122,7 @@ export function GroupEditor({ zone, group }: { zone: string; group?: Schema["Gro
         onChange={setObjective}
       />
       <div>
-        <p>
-          {count(members.length, "VM")}.{" "}
-          {leaving.length > 0 && <strong>{few(leaving)} will no longer fail over with the group.</strong>}
-        </p>
-        <p className="subtle">Lower waves start first and stop last.</p>
+        <p className="subtle">{count(members.length, "VM")}. Lower waves start first and stop last.</p>
         <Listing
           of="VMs without a group"
           hint="Protect a VM first."
@@ -137,9 +136,7 @@ export function GroupEditor({ zone, group }: { zone: string; group?: Schema["Gro
                 id={vm.id}
                 label={vm.vm}
                 isChecked={places.has(vm.name)}
-                onChange={(_, ticked) =>
-                  change(vm.name, ticked ? { startOrder: "0", startDelaySeconds: "0" } : undefined)
-                }
+                onChange={(_, ticked) => change(vm.name, ticked ? FIRST_WAVE : undefined)}
               />
             ),
             "Active on": (vm) => vm.activeCluster,

@@ -65,7 +65,7 @@ function ProtectNamespaces({ namespace, configs }: { namespace: string; configs:
   };
   const terms = JSON.stringify(body);
   const settled = useSettled(terms);
-  const { data: plan } = useQuery({
+  const { data: plan, error: previewError } = useQuery({
     queryKey: ["namespaces-preview", namespace, terms],
     queryFn: () => answer(api.POST("/testudo/protections/{namespace}/plan", { params, body })),
     enabled: namespaces.length > 0 && settled === terms,
@@ -108,7 +108,7 @@ function ProtectNamespaces({ namespace, configs }: { namespace: string; configs:
           help="The default is the first namespace."
         />
       </div>
-      <Failure error={error} />
+      <Failure error={error ?? previewError} />
       <div className="pair">
         <Select label="Data schedule" name="dataSyncPolicy" {...ofData} />
         <Select label="Resource schedule" name="resourceSyncPolicy" {...ofResources} />

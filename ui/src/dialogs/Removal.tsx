@@ -81,16 +81,21 @@ interface UnprotectionProps extends Pick<DialogProps, "title" | "verb" | "confir
 }
 
 function Unprotection({ preview: { plan, error, isPending }, children, ...rest }: UnprotectionProps) {
-  const warnings = plan ? [...plan.cautions, ...plan.dependents] : [];
+  const [risks, warnings] = [plan ? [...plan.dataAtRisk, ...plan.cautions] : [], plan?.dependents ?? []];
   return (
-    <Dialog {...rest} isReady={!isPending} blockers={plan?.problems}>
+    <Dialog
+      {...rest}
+      isReady={!isPending}
+      blockers={plan?.problems}
+      risk={risks.length > 0 && <Sentences of={risks} />}
+    >
       {children}
       <div className="plan" aria-live="polite" aria-busy={isPending}>
         {isPending && <Spinner size="md" aria-label="Checking what depends on it" />}
         <Failure error={error} />
         {plan && <Sentences of={plan.steps} />}
         {warnings.length > 0 && (
-          <Alert isInline variant="warning" component="h2" title="Before you continue">
+          <Alert isInline variant="warning" component="h2" title="What depends on it">
             <Sentences of={warnings} />
           </Alert>
         )}
