@@ -9,7 +9,7 @@ use farshore_common::words;
 use serde_json::{Value, json};
 
 use super::removal::{Item, MARK, Removal, Stage, title};
-use super::{namespaces, objects, read};
+use super::{kinds, namespaces, objects, read};
 use crate::cluster::reason;
 use crate::exit::advise;
 use crate::install::site::Site;
@@ -85,10 +85,15 @@ async fn delete(removal: &mut Removal<'_>, stage: Stage) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Only of the object that was previewed. Without the policy, a Job's pods would stay.
+/// Only of the object that was previewed. Without a policy, a Job's pods would stay.
 async fn send_deletion(item: &Item<'_>) -> kube::Result<Value> {
+    let policy = if kinds::publishes_names(&item.object) {
+        "Orphan"
+    } else {
+        "Background"
+    };
     let options =
-        json!({ "preconditions": { "uid": uid(&item.object) }, "propagationPolicy": "Background" });
+        json!({ "preconditions": { "uid": uid(&item.object) }, "propagationPolicy": policy });
     let request = http::Request::delete(&item.path)
         .header(http::header::CONTENT_TYPE, "application/json")
         .body(options.to_string().into_bytes());

@@ -116,9 +116,21 @@ pub async fn plan<'a>(
             hub.place.command(&install)
         ));
     }
+    let ramendr = objects::ramendr(hub, component).await?;
     for object in &all {
-        if let Role::Deleted(stage) = kinds::role_of(object) {
-            plan_object(hub, stage, object, removal);
+        match (kinds::role_of(object), &ramendr) {
+            (Role::Deleted(Stage::Pairings | Stage::Registrations), Some(_)) => {
+                removal.keep(hub, format!("{}: RamenDR may need it.", title(object)));
+            }
+            (Role::Deleted(stage), _) => plan_object(hub, stage, object, removal),
+            _ => {}
+        }
+        if kinds::publishes_names(object) {
+            let sentence = format!(
+                "The DNSEndpoint of {}: external-dns might delete its names with it.",
+                title(object)
+            );
+            removal.keep(hub, sentence);
         }
     }
     secrets::plan_credentials(scope, component, &found.namespace, &all, removal).await?;

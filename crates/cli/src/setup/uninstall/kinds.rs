@@ -1,6 +1,6 @@
 //! What the objects of each of our kinds mean for an uninstallation.
 
-use farshore_common::object::{label, name, namespace, text};
+use farshore_common::object::{items, label, name, namespace, text};
 use farshore_common::outcome::Outcome;
 use farshore_common::words;
 use farshore_plan_api::RecoveryRun;
@@ -71,6 +71,12 @@ pub fn role_of(object: &Value) -> Role {
     }
 }
 
+/// Whether it is a plan with a DNSEndpoint. Clients reach the workloads by its names, so that must outlive the plan.
+pub fn publishes_names(object: &Value) -> bool {
+    object["kind"] == "RecoveryPlan"
+        && items(&object["spec"]["steps"]).any(|step| step["dns"].is_object())
+}
+
 /// Whether an operation runs, or a test still has its copy. One that cannot be read may.
 pub fn is_running(object: &Value) -> bool {
     fn runs<K: DeserializeOwned>(object: &Value, outcome: fn(&K) -> Outcome) -> bool {
@@ -115,7 +121,7 @@ pub fn blocker(objects: &[&Value], resource: &str, place: &Place) -> String {
     let delete = kubectl(&format!("delete {resource}{}", each("")));
     let why = match (kind, role_of(objects[0])) {
         ("ProtectionRequest", _) => format!(
-            "still protected. Unprotecting restarts each VM, a few at a time. {} && kubectl{} -n {home} delete protectionrequests --all",
+            "still protected. Unprotecting restarts each VM, a few at a time, and deletes its standby. {} && kubectl{} -n {home} delete protectionrequests --all",
             kubectl("delete protectiongroups --all"),
             place.context_flag
         ),
@@ -140,7 +146,6 @@ pub fn blocker(objects: &[&Value], resource: &str, place: &Place) -> String {
 
 #[cfg(test)]
 mod tests {
-    use farshore_common::object::items;
     use serde_json::json;
 
     use super::*;

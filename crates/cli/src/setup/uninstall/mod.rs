@@ -65,23 +65,28 @@ pub async fn run(args: Args, access: &Access) -> anyhow::Result<()> {
     removed.map_err(|error| hub.cluster.failed(error))
 }
 
+fn refuse_if_blocked(removal: &Removal<'_>) -> anyhow::Result<()> {
+    let blockers = removal.blockers();
+    if blockers.is_empty() {
+        return Ok(());
+    }
+    Err(Exit::Refused.because(format!(
+        "nothing was changed, because of these:\n  {}",
+        blockers.join("\n  ")
+    )))
+}
+
 impl Args {
     async fn uninstall(&self, hub: &Site, access: &Access) -> anyhow::Result<()> {
         let mut sites = sites::connect(&self.site, access).await?;
         Unreachable::take_from(&mut sites).await.refuse()?;
-        let planned = Box::pin(self.plan(hub, &sites)).await;
-        let mut removal =
-            planned.map_err(|error| advise(&hub.cluster.failed(error), "Nothing was changed."))?;
-        let blockers = removal.blockers();
+        let unread =
+            |error: anyhow::Error| advise(&hub.cluster.failed(error), "Nothing was changed.");
+        let mut removal = Box::pin(self.plan(hub, &sites)).await.map_err(unread)?;
         if self.dry_run {
             self.output.print(&removal.json(true), &removal.preview())?;
         }
-        if !blockers.is_empty() {
-            return Err(Exit::Refused.because(format!(
-                "nothing was changed, because of these:\n  {}",
-                blockers.join("\n  ")
-            )));
-        }
+        refuse_if_blocked(&removal)?;
         if self.dry_run {
             return Ok(());
         }
@@ -92,6 +97,8 @@ impl Args {
                 hub.cluster.server()
             );
             self.confirmation.ask(&question)?;
+            // The question may have been open for long.
+            refuse_if_blocked(&Box::pin(self.plan(hub, &sites)).await.map_err(unread)?)?;
         }
         Box::pin(apply::all(&mut removal, hub, self.timeout)).await?;
         self.output.print(&removal.json(false), &removal.result())

@@ -93,7 +93,7 @@ pub fn plan_blockers(
 }
 
 /// RamenDR's operator, if the cluster has one. It needs Ramen's CRDs and keys, also while it is scaled down.
-async fn ramendr(site: &Site, component: Component) -> anyhow::Result<Option<Value>> {
+pub async fn ramendr(site: &Site, component: Component) -> anyhow::Result<Option<Value>> {
     if component != Component::Ramen {
         return Ok(None);
     }

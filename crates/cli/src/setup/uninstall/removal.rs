@@ -23,6 +23,7 @@ pub enum Stage {
     Objects,
     /// They show a repeated run where the objects are, as the next four do.
     Permissions,
+    Bindings,
     Credentials,
     ReleaseRecords,
     ReleaseRoles,

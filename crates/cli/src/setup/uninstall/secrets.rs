@@ -55,7 +55,8 @@ fn other_owner(secret: &Value) -> Option<String> {
     read::deployer(secret).map(|tool| format!("{tool} manages it"))
 }
 
-fn delete_unless_owned<'a>(
+/// Deletes a Secret that is ours by its name or content, unless another tool has taken it over.
+pub fn delete_unless_owned<'a>(
     site: &'a Site,
     secret: Value,
     component: Component,

@@ -1,7 +1,8 @@
 //! What a component has on a site.
 
+use std::collections::BTreeSet;
+
 use farshore_common::crds::LABEL;
-use farshore_common::inventory::Rules;
 use farshore_common::object::{annotation, items, label, name, namespace, text};
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, labels};
 use farshore_site_recovery_api::names::zone_namespace;
@@ -80,11 +81,8 @@ async fn other_hub(component: Component, site: &Site) -> anyhow::Result<Option<S
             read::named(site, CONFIG_MAP, "", farshore_testudo_api::hub_copy::INDEX).await?
         }
         Component::Ramen => {
-            // RamenDR has such an object too.
-            if read::list(site, DEPLOYMENT, "", &RAMEN_SITE.query())
-                .await?
-                .is_empty()
-            {
+            // RamenDR has such an object too, which stays with it.
+            if objects::ramendr(site, component).await?.is_some() {
                 return Ok(None);
             }
             read::list(site, (RAMEN_SITE.api, "DRClusterConfig"), "", "").await?
@@ -198,28 +196,24 @@ async fn access<'a>(
             removal.delete(site, stage, live);
         }
     }
-    let rules = Rules::built_in();
-    for account in read::list(site, ACCOUNT, home, "").await? {
-        if !rules.get("serviceaccounts").is_generated(name(&account)) {
-            removal.delete(site, Stage::Permissions, account);
-        }
-    }
-    for secret in read::list(site, SECRET, home, "").await? {
-        // The manual's tokens are bound to an empty Secret.
-        if !annotation(&secret, TOKEN_OF).is_empty() || secret["data"].is_null() {
-            removal.delete(site, Stage::Objects, secret);
-        }
-    }
-    for role in read::list(site, (RBAC, "Role"), home, "").await? {
-        removal.delete(site, Stage::Permissions, role);
-    }
-    for kind in ["RoleBinding", "ClusterRoleBinding"] {
+    // `tsrctl` and `renew` create further accounts, and bind them to the same roles.
+    let is_in_files = |wanted: &str| manifests.iter().any(|it| name(it) == wanted);
+    let mut accounts = BTreeSet::from_iter(
+        manifests
+            .iter()
+            .filter(|it| it["kind"] == ACCOUNT.1)
+            .map(|it| name(it).to_owned()),
+    );
+    for kind in ["ClusterRoleBinding", "RoleBinding"] {
         for binding in read::list(site, (RBAC, kind), "", "").await? {
-            let is_in_files = |wanted: &str| manifests.iter().any(|it| name(it) == wanted);
-            let has_our_role =
-                is_in_files(text(&binding["roleRef"]["name"])) || namespace(&binding) == home;
+            let role = text(&binding["roleRef"]["name"]);
+            let has_our_role = is_in_files(role) || is_rotation_role(role, &accounts);
             match bound_accounts(&binding, home) {
-                Bound::Only if has_our_role => removal.delete(site, Stage::Permissions, binding),
+                Bound::Only if has_our_role => {
+                    accounts
+                        .extend(items(&binding["subjects"]).map(|it| text(&it["name"]).to_owned()));
+                    removal.delete(site, Stage::Bindings, binding);
+                }
                 Bound::Only | Bound::Among if !is_in_files(name(&binding)) => {
                     let sentence = format!(
                         "{}: it names a removed account, but Farshore did not create it.",
@@ -231,7 +225,32 @@ async fn access<'a>(
             }
         }
     }
+    let is_ours = |account: &str| accounts.contains(stand_in::original_of(account));
+    for account in read::list(site, ACCOUNT, home, "").await? {
+        if is_ours(name(&account)) {
+            removal.delete(site, Stage::Permissions, account);
+        }
+    }
+    for secret in read::list(site, SECRET, home, "").await? {
+        // The manual's tokens are bound to an empty Secret.
+        let is_of_manual =
+            secret["data"].is_null() && name(&secret).strip_suffix("-token").is_some_and(is_ours);
+        if is_of_manual || is_ours(annotation(&secret, TOKEN_OF)) {
+            removal.delete(site, Stage::Objects, secret);
+        }
+    }
+    for role in read::list(site, (RBAC, "Role"), home, "").await? {
+        if is_rotation_role(name(&role), &accounts) {
+            removal.delete(site, Stage::Permissions, role);
+        }
+    }
     Ok(())
+}
+
+/// Whether it is the Role with which one of these accounts of a zone renews its own token.
+fn is_rotation_role(role: &str, accounts: &BTreeSet<String>) -> bool {
+    role.strip_suffix("-rotate")
+        .is_some_and(|account| accounts.contains(account))
 }
 
 /// How a binding names the accounts of a namespace.

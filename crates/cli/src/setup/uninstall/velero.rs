@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::super::access::{TESTUDO_ACCOUNT, VELERO_NAMESPACE};
 use super::read::{self, DEPLOYMENT, RBAC, SECRET, Scope};
 use super::removal::{Removal, Stage, title};
-use super::secrets::ramen_keys;
+use super::secrets::{delete_unless_owned, ramen_keys};
 use crate::install::component::{Component, RAMEN_SITE};
 use crate::install::site::Site;
 
@@ -26,12 +26,12 @@ pub async fn plan<'a>(
     site: &'a Site,
     removal: &mut Removal<'a>,
 ) -> anyhow::Result<()> {
-    // Testudo has a Role in Velero's namespace, which is deleted after all of this.
+    // Testudo has a Role in Velero's namespace.
     let roles = read::named(site, (RBAC, "Role"), "", TESTUDO_ACCOUNT.name).await?;
     let is_ours = |it: &&Value| label(*it, farshore_common::crds::LABEL) == "testudo";
     for home in roles.iter().filter(is_ours).map(namespace) {
         for secret in read::named(site, SECRET, home, CREDENTIALS_SECRET).await? {
-            removal.delete(site, Stage::Objects, secret);
+            delete_unless_owned(site, secret, Component::Testudo, removal);
         }
         for secret in read::named(site, SECRET, home, PASSWORD_SECRET).await? {
             removal.keep(
@@ -94,7 +94,7 @@ pub async fn plan_ramen_keys<'a>(
     let home = home.filter(|it| !it.is_empty()).unwrap_or(VELERO_NAMESPACE);
     for key in ramen_keys(values) {
         for secret in read::named(site, SECRET, home, &format!("v{key}")).await? {
-            removal.delete(site, Stage::Objects, secret);
+            delete_unless_owned(site, secret, Component::Ramen, removal);
         }
     }
     Ok(())
