@@ -1,13 +1,14 @@
 // Edits a plan in its graph and in its YAML. The YAML is the only state: the back end reads it, and makes the graph's edits in it.
 
 import { Alert, AlertActionLink, Button, Spinner, TextArea } from "@patternfly/react-core";
-import { keepPreviousData, useMutation, useQuery } from "@tanstack/react-query";
+import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { useEffect, useId, useMemo, useState } from "react";
 import { useLocation, useNavigate, useParams, useSearchParams } from "react-router";
 import { answer, api, Problem, type Schema } from "../api/client";
 import { type PlanDraft, planDrafts, setPlanDraft } from "../api/planDrafts";
 import { useMissingPermission, useSession } from "../api/session";
 import { useSettled } from "../api/settled";
+import { useSubmit } from "../dialogs/Dialog";
 import { diff } from "../diff";
 import { Failure, Sentences } from "../parts/Message";
 import { Screen, Section } from "../parts/Screen";
@@ -136,16 +137,18 @@ function Editor({ of, first, draft }: { of: Editing; first: Schema["PlanManifest
   const isCurrent = pending.length === 0 && (!!edited || (settled === yaml && !judged.isPlaceholderData));
   const isValid = isCurrent && !!preview && !preview.problem;
   const page = `/plans/${path.namespace}/${path.name}`;
-  const save = useMutation({
-    mutationFn: () =>
-      answer(
+  const save = useSubmit(
+    async () => {
+      await answer(
         version
           ? api.PUT("/plans/{namespace}/{name}", { params, body: { yaml, version } })
           : api.POST("/plans/{namespace}/{name}", { params, body: { yaml } }),
-      ),
-    // Also if the user has left the page meanwhile.
-    onSuccess: () => setPlanDraft(user, address),
-  });
+      );
+      // Also if the user has left the page meanwhile.
+      setPlanDraft(user, address);
+    },
+    () => navigate(page),
+  );
   const lack = useMissingPermission(path.namespace, version ? "changePlan" : "createPlan");
   const isOutdated = !!version && save.error instanceof Problem && save.error.code === 409;
   const problemId = useId();
@@ -203,11 +206,7 @@ function Editor({ of, first, draft }: { of: Editing; first: Schema["PlanManifest
         </div>
         <div className="actions">
           {!managedBy && (
-            <Button
-              isDisabled={!isValid || !!lack || save.isPending}
-              isLoading={save.isPending}
-              onClick={() => save.mutate(undefined, { onSuccess: () => navigate(page) })}
-            >
+            <Button isDisabled={!isValid || !!lack || save.isPending} isLoading={save.isPending} onClick={save.send}>
               {version ? "Save" : "Create"}
             </Button>
           )}
