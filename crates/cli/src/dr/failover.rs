@@ -9,7 +9,9 @@ use farshore_ramen_api::action::ended_protection;
 use farshore_site_recovery_api::{FailoverRequest, VmRef};
 use farshore_workloads::board::Health;
 use farshore_workloads::points::parse_vm;
-use farshore_workloads::propose::failover::{Failover as Asked, covering_plan};
+use farshore_workloads::propose::failover::{
+    CoveringPlan, Failover as Asked, covering_plan, new_run,
+};
 use farshore_workloads::propose::{self, Answers, Intent, Proposal, site};
 use serde_json::{Value, json};
 
@@ -282,10 +284,12 @@ impl Request<'_> {
     async fn named(&self, object: &Object) -> anyhow::Result<()> {
         let hub = &self.cx.hub;
         let mut plan = self.foresee(|cx| covering_plan(cx, &self.asked));
-        // A script never moves more than it has named.
+        // A script never moves more than it has named, and a plan's checks cannot be skipped.
         let is_script = self.start.confirmation.is_given() || !hub.format.is_text();
-        if let Some(larger) = plan.take_if(|plan| plan.moves_more && is_script) {
-            let run = command(hub, self.inventory, &larger.failover.action());
+        let is_unfit =
+            |plan: &mut CoveringPlan| (plan.moves_more && is_script) || self.asked.skip_preview;
+        if let Some(unfit) = plan.take_if(is_unfit) {
+            let run = command(hub, self.inventory, &unfit.failover.action());
             output::note(&format!(
                 "To fail over by its recovery plan instead, run: {run}"
             ));
@@ -304,9 +308,12 @@ impl Request<'_> {
             ..self.asked.clone()
         });
         let mut proposal = proposer(hub, self.inventory).propose(&intent).await;
-        if plan.is_some() && proposal.blockers.is_empty() {
+        if let Some(plan) = plan {
             let name = &object.reference;
-            let alone = format!("To fail over only {name}, add --ignore-recovery-plans.");
+            let mut alone = format!("To fail over only {name}, add --ignore-recovery-plans.");
+            if plan.moves_more {
+                alone += " With --yes or -o json, it fails over alone too.";
+            }
             proposal.steps.push(alone);
         }
         self.submit(&[object], &[proposal]).await
@@ -335,33 +342,17 @@ impl Request<'_> {
     }
 
     async fn run_plan(&self, plan: &Object) -> anyhow::Result<()> {
-        let (asked, hub) = (&self.asked, &self.cx.hub.within(&plan.namespace));
-        let mut to = asked.to.clone();
-        let mode = if asked.failback {
-            run::Kind::Failback
-        } else {
-            to = to.or_else(|| plan.standby_cluster.clone());
-            if asked.unplanned {
-                run::Kind::Unplanned
-            } else {
-                run::Kind::Planned
-            }
-        };
-        let start = run::Start {
-            plan: plan.name.clone(),
-            mode,
-            to,
-            before: None,
-            skip_undo_point: false,
-            stay: false,
-            force: asked.force,
-            reason: asked.reason.clone(),
+        let hub = &self.cx.hub.within(&plan.namespace);
+        let asked = self.foresee(|cx| new_run(cx, &self.asked));
+        let launch = run::Launch {
             dry_run: self.dry_run,
             confirmation: self.start.confirmation,
             waiting: self.start.waiting,
         };
         let plan = self.inventory.resource::<RecoveryPlan>(plan)?;
-        start.start(hub, proposer(hub, self.inventory), plan).await
+        launch
+            .run(hub, proposer(hub, self.inventory), plan, &asked)
+            .await
     }
 
     /// As `pgctl` does it: with the zone manager's preview, and with each VM in the progress.
@@ -413,19 +404,25 @@ fn is_plan(id: &str) -> bool {
     matches!(Kind::split_id(id), Some((Kind::RecoveryPlan, ..)))
 }
 
-/// Ends with the request that a plan's new run has made for a group; or with the run, if that ends or needs the user first.
+/// Ends with the request that a plan's run has made for a group; or with the run, if that ends or needs the user first.
 fn requested(
     before: &Inventory,
     now: &Inventory,
     group: &str,
     plan: &str,
 ) -> anyhow::Result<Progress<Option<Value>>> {
-    let new = |kind: Kind, of: &str| {
-        let mut all = now.all().iter().filter(|it| before.by_id(&it.id).is_none());
+    let newest = |kind: Kind, of: &str, may_be_joined: bool| {
+        let counts = |id: &str| {
+            before
+                .by_id(id)
+                .is_none_or(|old| may_be_joined && !old.ended)
+        };
+        let mut all = now.all().iter().filter(|it| counts(&it.id));
         all.find(|it| it.kind == kind && it.parent.as_deref() == Some(of))
     };
-    let run = new(Kind::RecoveryRun, plan);
-    let end = match (new(Kind::FailoverRequest, group), run) {
+    let run = newest(Kind::RecoveryRun, plan, true);
+    let is_joined = run.is_some_and(|run| before.by_id(&run.id).is_some());
+    let end = match (newest(Kind::FailoverRequest, group, is_joined), run) {
         (_, None) => Some(None),
         (Some(request), _) => Some(Some(json!(now.resource::<FailoverRequest>(request)?))),
         (None, Some(run)) if run.verdict.health == Health::Busy => None,
@@ -502,11 +499,14 @@ mod tests {
             (vec![run("Running"), request], Some("FailoverRequest")),
         ] {
             let now = inventory(&[all.clone(), new].concat());
-            let end = requested(&inventory(&all), &now, group, plan).unwrap().end;
-            assert_eq!(
-                end.map(|it| it.unwrap()["kind"].clone()),
-                kind.map(Value::from)
-            );
+            // A repeated command joins the run, and sees it beforehand.
+            for before in [&inventory(&all), &now] {
+                let end = requested(before, &now, group, plan).unwrap().end;
+                assert_eq!(
+                    end.map(|it| it.unwrap()["kind"].clone()),
+                    kind.map(Value::from)
+                );
+            }
         }
     }
 }

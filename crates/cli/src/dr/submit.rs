@@ -177,6 +177,10 @@ pub async fn submit(
     }
     followed?;
     for next in ready.iter().filter_map(|proposal| proposal.next.as_ref()) {
+        // A run has its record only at its end.
+        if matches!(next.action, Action::Record { .. }) && !how.waiting.wait {
+            continue;
+        }
         let command = command(hub, inventory, &next.action);
         output::note(&format!("{} Run: {command}", next.purpose));
     }

@@ -192,7 +192,31 @@ impl Start {
             reason: self.reason,
             ..NewRun::new(&id_of(plan), mode)
         };
-        let (preview, proposal) = proposer.decide(|cx| run::preview(cx, &asked)).await;
+        let launch = Launch {
+            dry_run: self.dry_run,
+            confirmation: self.confirmation,
+            waiting: self.waiting,
+        };
+        launch.run(hub, proposer, plan, &asked).await
+    }
+}
+
+/// How a run is previewed, confirmed and followed.
+pub struct Launch {
+    pub dry_run: bool,
+    pub confirmation: Confirmation,
+    pub waiting: WaitOptions,
+}
+
+impl Launch {
+    pub async fn run(
+        self,
+        hub: &Hub,
+        proposer: Proposer<'_>,
+        plan: &RecoveryPlan,
+        asked: &NewRun,
+    ) -> anyhow::Result<()> {
+        let (preview, proposal) = proposer.decide(|cx| run::preview(cx, asked)).await;
         let Some(preview) = preview else {
             return Err(proposals::refusal(hub, &proposal.blockers));
         };
@@ -210,7 +234,7 @@ impl Start {
             return Err(Exit::of(&error).because(format!("the run would not start. {error}")));
         }
         let target = &preview.target_cluster;
-        match mode {
+        match asked.mode {
             _ if self.dry_run => return Ok(()),
             Mode::Test => {}
             Mode::Restore => self.confirmation.ask(&format!(
