@@ -41,7 +41,7 @@ async fn on_call(lab: &CombinedLab) -> Result<Planner> {
     let chart = Chart::embedded(CONSOLE)?.with_registry("farshore");
     let mut objects = chart.render(&release, &json!({}))?.into_iter();
     let role = objects.find(|object| object["metadata"]["name"] == "farshore-console-operator");
-    user_with(lab, "on-call", role.unwrap()).await
+    user_with(lab, "on-call", role.expect("the chart has the role")).await
 }
 
 async fn user_with(lab: &CombinedLab, name: &str, role: serde_json::Value) -> Result<Planner> {

@@ -85,7 +85,7 @@ async fn a_running_vm_is_told_to_restart_for_io_threads_and_a_failover_starts_it
     let (lab, _) = strict_lab().await;
     pass(60).await;
     request_says(&lab, "db01", STRICT, "from its next start").await;
-    request_says(&lab, "db01", "RestartRequired", "restart db01").await;
+    request_says(&lab, "db01", ("RestartRequired", "True"), "restart db01").await;
     user(&lab)
         .fail_over("to-west", "shop", "west")
         .await
