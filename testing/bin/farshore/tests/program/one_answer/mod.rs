@@ -122,5 +122,5 @@ async fn all_tools_agree_on_recovery_points() {
 
 #[tokio::test]
 async fn all_tools_agree_on_protections() {
-    check(protections::cases()).await;
+    check(protections::cases(), &[]).await;
 }
