@@ -705,6 +705,33 @@ spec:
                 - recovery
                 - steps
                 type: object
+              planAuthor:
+                description: >-
+                  Who had last changed that plan. Its Jobs, probes and DNS steps run with this
+                  user's permissions, if the requester has the verb `run` on the plan and lacks them.
+                nullable: true
+                properties:
+                  extra:
+                    additionalProperties:
+                      items:
+                        type: string
+                      type: array
+                    description: What else the authorizer needs, such as a token's scopes.
+                    type: object
+                  groups:
+                    description: The groups.
+                    items:
+                      type: string
+                    type: array
+                  uid:
+                    description: The UID.
+                    nullable: true
+                    type: string
+                  username:
+                    default: ""
+                    description: The name.
+                    type: string
+                type: object
               points:
                 additionalProperties:
                   description: The recovery point that a step's workload starts from.

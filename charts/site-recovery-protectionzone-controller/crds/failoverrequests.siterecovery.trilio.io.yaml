@@ -623,6 +623,13 @@ spec:
                 description: The recovery point that is restored.
                 nullable: true
                 type: string
+              pointTime:
+                description: >-
+                  That point has every write from before this time. It is recorded because the
+                  point expires.
+                format: date-time
+                nullable: true
+                type: string
               progress:
                 description: The resync that the failover waits for before it stops anything.
                 nullable: true

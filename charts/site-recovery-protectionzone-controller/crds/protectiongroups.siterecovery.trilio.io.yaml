@@ -369,6 +369,16 @@ spec:
                       zone's first cluster. From then on the rule follows the group's active cluster.
                     nullable: true
                     type: string
+                  startOrder:
+                    description: >-
+                      Label selectors, in the order in which their VMs start. A member gets the
+                      position of the first one that it matches as its `startOrder`, and starts last if it
+                      matches none. Without this field, the rule leaves each `startOrder` to you.
+                    items:
+                      maxLength: 4096
+                      type: string
+                    maxItems: 99
+                    type: array
                   window:
                     description: When restarts may begin. Required with InWindow.
                     nullable: true
@@ -613,7 +623,8 @@ spec:
               failoverForecast:
                 description: >-
                   What an unplanned failover would do if the active cluster were lost now (hub
-                  only). Absent during a failover.
+                  only). Absent while a failover runs, unless that only waits in its checks and an
+                  unplanned one would replace it.
                 nullable: true
                 properties:
                   message:
@@ -980,6 +991,13 @@ spec:
                       - namespace
                       type: object
                     type: array
+                  unprotected:
+                    description: >-
+                      Those of the refused VMs that you have unprotected. The group is complete
+                      without them.
+                    format: int64
+                    nullable: true
+                    type: integer
                   waiting:
                     default: 0
                     description: Those that wait for their turn, for the window, or for their next stop.

@@ -1552,6 +1552,10 @@ spec:
                 required:
                 - point
                 type: object
+              undoPointName:
+                description: "For a restore: the recovery point that holds the state from before it. Restore that to undo this one."
+                nullable: true
+                type: string
               unreachableSince:
                 additionalProperties:
                   description: >-

@@ -117,6 +117,12 @@ rules:
   - create
   - patch
 - apiGroups:
+  - farshore.io
+  resources:
+  - recoveryplans
+  verbs:
+  - run
+- apiGroups:
   - ""
   resources:
   - events

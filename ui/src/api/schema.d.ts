@@ -4,6 +4,104 @@
  */
 
 export interface paths {
+    "/actions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Request the action of a preview */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path?: never;
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["ChosenAction"];
+                };
+            };
+            responses: {
+                /** @description Accepted by the hub */
+                201: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/actions/plan": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Preview a failover, a failback or a Testudo operation, by its recovery plan if it has one */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path?: never;
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["ChosenAction"];
+                };
+            };
+            responses: {
+                /** @description Preview a failover, a failback or a Testudo operation, by its recovery plan if it has one */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ActionPlan"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/board": {
         parameters: {
             query?: never;
@@ -1235,7 +1333,40 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        get?: never;
+        /** Get the schedule of recovery points */
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    kind: string;
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description Get the schedule of recovery points */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["PresentSchedule"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
         /** Change the schedule of recovery points */
         put: {
             parameters: {
@@ -1455,6 +1586,58 @@ export interface paths {
             };
             responses: {
                 /** @description Preview the failover or relocation of an application and its group */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Plan"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/ramen/applications/{namespace}/{name}/test-plan": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Preview a test failover of an application */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["ApplicationTest"];
+                };
+            };
+            responses: {
+                /** @description Preview a test failover of an application */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -2409,6 +2592,54 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/testudo/instances/{namespace}/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post?: never;
+        /** Stop protecting the namespaces of an instance */
+        delete: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description Accepted by the hub */
+                202: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/testudo/instances/{namespace}/{name}/drills": {
         parameters: {
             query?: never;
@@ -2565,6 +2796,54 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/testudo/instances/{namespace}/{name}/removal": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Preview the end of an instance's protection */
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description Preview the end of an instance's protection */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Plan"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/testudo/instances/{namespace}/{name}/rpo": {
         parameters: {
             query?: never;
@@ -2613,6 +2892,58 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/testudo/instances/{namespace}/{name}/test-plan": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Preview a drill */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["Drill"];
+                };
+            };
+            responses: {
+                /** @description Preview a drill */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Plan"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/testudo/policies/{namespace}": {
         parameters: {
             query?: never;
@@ -2654,6 +2985,57 @@ export interface paths {
         };
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/testudo/protections/{namespace}/plan": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Preview the protection of namespaces */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["NewInstance"];
+                };
+            };
+            responses: {
+                /** @description Preview the protection of namespaces */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Plan"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
         delete?: never;
         options?: never;
         head?: never;
@@ -3657,6 +4039,58 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/zones/{zone}/groups/{group}/test-plan": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Preview a test failover */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    zone: string;
+                    group: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["Test"];
+                };
+            };
+            responses: {
+                /** @description Preview a test failover */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Plan"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/zones/{zone}/operations": {
         parameters: {
             query?: never;
@@ -4149,6 +4583,110 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/zones/{zone}/vms/{name}/unprotection": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Stop protecting a VM, and retire it or keep its standby */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    zone: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["Unprotection"];
+                };
+            };
+            responses: {
+                /** @description Accepted by the hub */
+                201: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/zones/{zone}/vms/{name}/unprotection/plan": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Preview the end of a VM's protection */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    zone: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["Unprotection"];
+                };
+            };
+            responses: {
+                /** @description Preview the end of a VM's protection */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Plan"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
 }
 export type webhooks = Record<string, never>;
 export interface components {
@@ -4165,6 +4703,43 @@ export interface components {
          * @enum {string}
          */
         Action: "Failover" | "Relocate";
+        /**
+         * @description An input that applies to an action.
+         * @enum {string}
+         */
+        ActionOption: "unplanned" | "force" | "queue" | "reason" | "lossless";
+        /** @description What an action would do if it started now. */
+        ActionPlan: {
+            /** @description What to request. It is the run of a recovery plan if one covers the workload. */
+            action: components["schemas"]["NextAction"];
+            /** @description Why it would not complete. */
+            blockers: string[];
+            /** @description What it would wait for, and what could not be checked. */
+            cautions: string[];
+            /** @description The data that would or might be lost; empty if the preview does not cover that. */
+            dataAtRisk: string[];
+            /** @description What else depends on the workload, and is affected. */
+            dependents: string[];
+            /** @description Whether it can lose data. The console then asks you to type the workload's name. */
+            destructive: boolean;
+            downtime: string | null;
+            /** @description What you have to do afterwards. */
+            next: components["schemas"]["Next"] | null;
+            options: components["schemas"]["ActionOption"][];
+            /** Format: int64 */
+            planGeneration: number | null;
+            /** @description The blockers, each with the input that it is about and the action that helps. */
+            problems: components["schemas"]["Blocker"][];
+            /** @description The action that you have asked for, if a plan replaces it. */
+            replaces: components["schemas"]["NextAction"] | null;
+            steps: string[];
+            /** @description Such as `Fail over di/shop from east to west`. */
+            title: string;
+            /** @description Such as `Fail back`. */
+            verb: string;
+            /** @description What happens to each VM or application. */
+            workloads: components["schemas"]["Planned"][];
+        };
         /** @description A DRPlacementControl. */
         Application: {
             action: components["schemas"]["Action"] | null;
@@ -4215,21 +4790,35 @@ export interface components {
             /** Format: int32 */
             timeoutSeconds: number;
         };
-        /** @description Everything that one user can see. Each row has an `id`. */
+        /** @description Why a request is not sent. */
+        Blocker: {
+            /** @description What removes it, or works instead. */
+            action: components["schemas"]["NextAction"] | null;
+            /** @description The input that is wrong, by its name in the request, such as `targetCluster`. */
+            field: string | null;
+            kind: components["schemas"]["BlockerKind"];
+            message: string;
+        };
+        /** @description What is in the way of a request. */
+        BlockerKind: "invalid" | "notFound" | "conflict" | "wouldFail" | "unauthorized" | "forbidden" | "denied" | "unavailable";
+        /** @description Everything that one user can see, and the actions that its rows offer. Each row has an `id`. */
         Board: {
             applications: components["schemas"]["Application"][];
             components: components["schemas"]["Component"][];
             events: components["schemas"]["Event"][];
+            findings: components["schemas"]["Finding"][];
             gaps: components["schemas"]["Gap"][];
             globalGroups: components["schemas"]["GlobalGroup"][];
             groups: components["schemas"]["Group"][];
             instances: components["schemas"]["Instance"][];
+            offers: components["schemas"]["RowOffers"][];
             operations: components["schemas"]["Operation"][];
             outages: components["schemas"]["Outage"][];
             pairs: components["schemas"]["Pair"][];
             /** @description What is missing of `plans` and `runs`. It does not concern the other collections. */
             planGaps: components["schemas"]["Gap"][];
             plans: components["schemas"]["RecoveryPlan"][];
+            returns: components["schemas"]["Return"][];
             runs: components["schemas"]["Run"][];
             vms: components["schemas"]["Vm"][];
             zones: components["schemas"]["Zone"][];
@@ -4280,6 +4869,34 @@ export interface components {
          * @enum {string}
          */
         CheckResult: "Failed" | "Unknown" | "Warning" | "Passed";
+        /** @description A failover, failback, reprotection or other Testudo operation. */
+        ChosenAction: {
+            action: components["schemas"]["NextAction"];
+            /**
+             * @description Fails the workload over by itself, even if a recovery plan covers it.
+             * @default false
+             */
+            ignorePlans: boolean;
+            /** @description Whether Testudo syncs once more after the source has stopped. It does unless the failover is unplanned. */
+            lossless?: boolean | null;
+            /**
+             * Format: int64
+             * @description From the preview. The request is refused if the plan has changed since.
+             */
+            planGeneration?: number | null;
+            /**
+             * @description If another group blocks this one, waits for it instead of ending as Blocked.
+             * @default false
+             */
+            queue: boolean;
+            /** @description The reason, recorded with runs and with the failovers of groups. */
+            reason?: string | null;
+            /**
+             * @description Requests it also if it is expected to fail, or if no preview is available. The operator still checks it.
+             * @default false
+             */
+            skipPreview: boolean;
+        };
         /** @description A recovery. It is refused if its target or its recovery plan has changed. */
         ChosenRecovery: {
             id: string;
@@ -4343,6 +4960,8 @@ export interface components {
             id: string;
             name: string;
             namespace: string;
+            /** @description The recovery point that it tests or restores. It then shows neither whether a failover would work, nor how long it takes. */
+            point: string | null;
             /** @description What the steps' predicted times rest on; null if they have none, as in a report. */
             predictedFrom: string | null;
             requestedBy: string | null;
@@ -4357,6 +4976,8 @@ export interface components {
             targetCluster: string | null;
             /** @description `Planned failover`, `Drill`. */
             title: string;
+            /** @description The recovery point that holds the state from before a restore. It may have expired, or had nothing to keep. */
+            undoPoint: string | null;
             /** @description Whether it is a failover that does not wait for its source. */
             unplanned: boolean;
             verdict: components["schemas"]["Verdict"];
@@ -4379,7 +5000,10 @@ export interface components {
         };
         /** @description A drill. */
         Drill: {
-            /** @description Maps each protected namespace to a new one for the drill. */
+            /**
+             * @description Maps protected namespaces to new ones for the drill. One that is left out gets its name with `-drill`.
+             * @default {}
+             */
             namespaceMapping: {
                 [key: string]: string;
             };
@@ -4437,6 +5061,8 @@ export interface components {
         Engine: "siteRecovery" | "testudo" | "ramen" | "plans";
         /** @description A Kubernetes Event about one of the engines' objects. */
         Event: {
+            /** @description The id of that object, and those of the workloads, groups and plans that it is a part of. */
+            about: string[];
             id: string;
             message: string;
             /** @description `Kind namespace/name`. */
@@ -4516,6 +5142,23 @@ export interface components {
          * @enum {string}
          */
         FailoverType: "planned" | "unplanned";
+        /** @description A condition that is not healthy. */
+        Finding: {
+            /** @description The id of its object, and those of the groups, plans and pairs of clusters that this is a part of. */
+            about: string[];
+            /** @description Its type. */
+            condition: string;
+            /** @description The id of its object, and its type. */
+            id: string;
+            /** @description The kind of its object. */
+            kind: string;
+            /** @description The cause and the next step. */
+            message: string;
+            /** @description Its object, as `namespace/name`, or as the name alone. */
+            name: string;
+            reason: string;
+            since: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"];
+        };
         /** @description Data that the console cannot show. The missing objects may still exist. */
         Gap: {
             cause: components["schemas"]["Cause"];
@@ -4652,6 +5295,8 @@ export interface components {
             /** @description The id of its operation or run. */
             id: string;
             passed: boolean;
+            /** @description Whether only a recovery point was ever tested. That verifies nothing, so `changes` is not empty. */
+            pointOnly?: boolean;
             /** @description Whether it powered VMs on and saw no sign of some guest. That verifies nothing, so `changes` is not empty. */
             poweredOn?: boolean;
             time: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"];
@@ -4689,7 +5334,7 @@ export interface components {
         NamedVms: {
             /** @description With false, the objects around the VMs are not copied to the standby. */
             copyDependencies?: boolean | null;
-            /** @description A new group for them. */
+            /** @description A new group for them, or the one whose rule had them before. */
             group?: string | null;
             /** @description The cluster that runs them. */
             sourceCluster: string;
@@ -4774,11 +5419,15 @@ export interface components {
             /** @description With false, the objects around the VMs are not copied to the standby. */
             copyDependencies?: boolean | null;
             namespaces: string[];
+            /** @description With false, it is refused if the group has a rule for other VMs. */
+            replaceRule?: boolean | null;
             restart: components["schemas"]["Restart"];
             /** @description A label selector. Without it, all VMs of the namespaces match. */
             selector?: string | null;
             /** @description The cluster that runs the VMs. */
             sourceCluster: string;
+            /** @description Label selectors, in the order in which their VMs start. Without it, the rule keeps the order that it has. */
+            startOrder?: string[] | null;
             /** @description Required with InWindow. */
             window?: components["schemas"]["Window"] | null;
         };
@@ -4806,6 +5455,139 @@ export interface components {
             /** @description One of the plan's sites. */
             targetCluster: string;
         };
+        /** @description An action, and why it is needed. */
+        Next: {
+            action: components["schemas"]["NextAction"];
+            /** @description A whole sentence, such as `The copy stays until you remove it.` */
+            purpose: string;
+        };
+        /** @description What to do next. Each `id` is that of a row of the board. */
+        NextAction: {
+            /** @constant */
+            verb: "status";
+        } | {
+            id: string;
+            /** @constant */
+            verb: "show";
+        } | {
+            id: string | null;
+            /** @constant */
+            verb: "history";
+        } | {
+            id: string;
+            /** @constant */
+            verb: "explain";
+        } | {
+            id: string;
+            /** @constant */
+            verb: "follow";
+        } | {
+            id: string;
+            /** @constant */
+            verb: "followFailover";
+        } | {
+            id: string;
+            /** @constant */
+            verb: "check";
+        } | {
+            id: string;
+            /** @constant */
+            verb: "preview";
+        } | {
+            clusters: string[];
+            /** @constant */
+            verb: "recover";
+        } | {
+            force: boolean;
+            id: string;
+            /** @description Null for its standby. */
+            to: string | null;
+            unplanned: boolean;
+            /** @constant */
+            verb: "failover";
+            /** @description The members of a group that fail over alone, as `namespace/name`. Empty for all. */
+            vms: string[];
+        } | {
+            cluster: string;
+            /** @constant */
+            verb: "failoverSite";
+        } | {
+            id: string;
+            /** @constant */
+            verb: "failback";
+        } | {
+            id: string;
+            /** @constant */
+            verb: "reprotect";
+        } | {
+            force: boolean;
+            id: string;
+            operation: components["schemas"]["OperationType"];
+            /** @constant */
+            verb: "operate";
+        } | {
+            id: string;
+            /** @constant */
+            verb: "resolve";
+        } | {
+            id: string;
+            /** @constant */
+            verb: "abort";
+        } | {
+            id: string;
+            step: string;
+            /** @constant */
+            verb: "approve";
+        } | {
+            id: string;
+            /** @constant */
+            verb: "resume";
+        } | {
+            id: string;
+            /** @constant */
+            verb: "record";
+        } | {
+            id: string;
+            /** @constant */
+            verb: "test";
+        } | {
+            id: string;
+            /** @constant */
+            verb: "cleanUp";
+        } | {
+            id: string;
+            /** @constant */
+            verb: "points";
+        } | {
+            force: boolean;
+            id: string;
+            point: string;
+            skipUndoPoint: boolean;
+            unplanned: boolean;
+            /** @constant */
+            verb: "restore";
+            /** @description As for a failover. */
+            vms: string[];
+        } | {
+            id: string;
+            /** @constant */
+            verb: "unprotect";
+        } | {
+            namespace: string;
+            /** @constant */
+            verb: "createGroup";
+            vm: string;
+        };
+        /** @description An action with the label of its button. */
+        Offer: {
+            action: components["schemas"]["NextAction"];
+            label: string;
+            namespace: string;
+            /** @description The permission that it needs in `namespace`. */
+            right: components["schemas"]["Right"];
+            /** @description Why it cannot work now. What only might not work is left to its preview. */
+            unavailable: string | null;
+        };
         /** @description A step that waits for an approval. */
         OpenApproval: {
             /** @description What the approver should check. */
@@ -4825,6 +5607,8 @@ export interface components {
             id: string;
             name: string;
             namespace: string;
+            /** @description The recovery point that it tests or restores. It then shows neither whether a failover would work, nor how long it takes. */
+            point: string | null;
             requestedBy: string | null;
             sort: components["schemas"]["Sort"];
             sourceCluster: string | null;
@@ -4836,6 +5620,8 @@ export interface components {
             targetCluster: string | null;
             /** @description `Planned failover`, `Drill`. */
             title: string;
+            /** @description The recovery point that holds the state from before a restore. It may have expired, or had nothing to keep. */
+            undoPoint: string | null;
             /** @description Whether it is a failover that does not wait for its source. */
             unplanned: boolean;
             verdict: components["schemas"]["Verdict"];
@@ -4860,6 +5646,8 @@ export interface components {
         };
         /** @description The newest unplanned run of a recovery plan, or the newest unplanned failover of a workload outside of such a run. */
         OutageFailover: {
+            /** @description What it has lost, in sentences. Empty until an engine reports that. */
+            dataLost: string[];
             engine: components["schemas"]["Engine"];
             /** @description The id of the plan or workload. */
             id: string;
@@ -4917,6 +5705,8 @@ export interface components {
             unknown: string[];
             unprotectedNamespaces: components["schemas"]["ReportUnprotectedNamespace"][];
             unprotectedVms: components["schemas"]["ReportUnprotectedVm"][];
+            /** @description The clusters whose unprotected VMs and namespaces are unknown, and so not counted. */
+            unreadClusters: string[];
             /** @description The VMs of Site Recovery. */
             vms: components["schemas"]["ReportVm"][];
             /** @description The groups of VMs, the VMs in no group, the instances and the applications, worst first. */
@@ -4939,10 +5729,18 @@ export interface components {
             cautions: string[];
             /** @description The data that would or might be lost; empty if the preview does not cover that. */
             dataAtRisk: string[];
+            /** @description What else depends on the workload, and is affected. */
+            dependents: string[];
             /** @description Whether it can lose data. The console then asks you to type the workload's name. */
             destructive: boolean;
             downtime: string | null;
+            /** @description What you have to do afterwards. */
+            next: components["schemas"]["Next"] | null;
+            /** @description The blockers, each with the input that it is about and the action that helps. */
+            problems: components["schemas"]["Blocker"][];
             steps: string[];
+            /** @description Such as `Fail over di/shop from east to west`. */
+            title: string;
             /** @description What happens to each VM or application. */
             workloads: components["schemas"]["Planned"][];
         };
@@ -4962,6 +5760,12 @@ export interface components {
             action: "order";
             after: string[];
             step: string;
+        } | {
+            /** @constant */
+            action: "depend";
+            on: string;
+            step: string;
+            waits: boolean;
         } | {
             /** @constant */
             action: "remove";
@@ -5115,6 +5919,16 @@ export interface components {
              */
             rtoSeconds?: number | null;
         };
+        /** @description The settings for recovery points that a workload has. All are null if points are off. */
+        PresentSchedule: {
+            /** @description The time between two points; for a cron expression, the mean. */
+            every: string | null;
+            keep: string | null;
+            /** @description This and the following are null if they are left to the default. */
+            keepAll: string | null;
+            keepDaily: string | null;
+            keepHourly: string | null;
+        };
         /** @description Why a request failed. */
         Problem: {
             /**
@@ -5122,6 +5936,8 @@ export interface components {
              * @description The HTTP status.
              */
             code: number;
+            /** @description The input that is wrong, by its name in the request. */
+            field?: string | null;
             /** @description What is wrong, and what to do. */
             message: string;
         };
@@ -5140,8 +5956,12 @@ export interface components {
             /** @description Why it would be refused as a whole. */
             blockers: string[];
             cautions: string[];
+            /** @description The blockers, each with the input that it is about. */
+            problems: components["schemas"]["Blocker"][];
             /** @description The VMs that are left out. */
             refused: components["schemas"]["VmException"][];
+            /** @description Those of the cautions that suggest a typo: a namespace does not exist, or no VM matches. */
+            selectionWarnings: string[];
             /** @description What holds for every protected VM. */
             sideEffects: string[];
             /** @description Null if the cluster cannot be read. */
@@ -5242,6 +6062,8 @@ export interface components {
             points: components["schemas"]["Point"][];
             /** @description When points are taken, and how long they stay; null if they are off. */
             schedule: string | null;
+            /** @description Whether points are on, but no new ones are taken. `message` then has the cause. */
+            stopped: boolean;
             /** @description Why fewer points may be kept than you asked for. */
             warnings: string[];
         };
@@ -5292,6 +6114,8 @@ export interface components {
             id: string;
             name: string;
             namespace: string;
+            /** @description The recovery point that it tests or restores. It then shows neither whether a failover would work, nor how long it takes. */
+            point: string | null;
             /** @description What the steps' predicted times rest on; null if they have none, as in a report. */
             predictedFrom: string | null;
             /** @description The Ed25519 key that checks the signatures, in base64; absent if the console has none. */
@@ -5308,6 +6132,8 @@ export interface components {
             targetCluster: string | null;
             /** @description `Planned failover`, `Drill`. */
             title: string;
+            /** @description The recovery point that holds the state from before a restore. It may have expired, or had nothing to keep. */
+            undoPoint: string | null;
             /** @description Whether it is a failover that does not wait for its source. */
             unplanned: boolean;
             verdict: components["schemas"]["Verdict"];
@@ -5392,6 +6218,8 @@ export interface components {
             fromPoint: boolean;
             /** @description `<plural>/<namespace>/<name>`. */
             id: string;
+            /** @description The name of that point; for a run, those of its steps. */
+            points: string[];
             reason: string | null;
             /** @description Null if it was not recorded. Only a run's is authenticated; the others come from an annotation or a label. */
             requestedBy: string | null;
@@ -5416,6 +6244,8 @@ export interface components {
             /** @description `Planned failover`, `Drill`. */
             title: string;
             verdict: components["schemas"]["Verdict"];
+            /** @description The VMs that it has restored or copied, as `namespace/name`. */
+            vms: string[];
         };
         /** @description A recovery plan in a report. */
         ReportPlan: {
@@ -5507,6 +6337,8 @@ export interface components {
             /** @description The id of its operation or run, which may have been deleted since. */
             id: string;
             passed: boolean;
+            /** @description Whether only a recovery point was ever tested. That verifies nothing, so `changes` is not empty. */
+            pointOnly?: boolean;
             /** @description Whether it powered VMs on and saw no sign of some guest. That verifies nothing, so `changes` is not empty. */
             poweredOn?: boolean;
             /**
@@ -5581,6 +6413,26 @@ export interface components {
          * @enum {string}
          */
         Restart: "Now" | "InWindow" | "AtNextStop";
+        /** @description A cluster that is reachable again, and what an unplanned failover has taken off it. */
+        Return: {
+            /** @description The cluster's name. */
+            id: string;
+            steps: components["schemas"]["ReturnStep"][];
+        };
+        /** @description The next step of a plan or a workload. */
+        ReturnStep: {
+            /** @description Of the plan or workload. */
+            id: string;
+            name: string;
+            /** @description Null while it has to wait. */
+            offer: components["schemas"]["Offer"] | null;
+            verdict: components["schemas"]["Verdict"];
+        };
+        /**
+         * @description A permission, by its name in `Rights`.
+         * @enum {string}
+         */
+        Right: "failOver" | "group" | "resolve" | "operate" | "place" | "startRun";
         /** @description Your permissions in a namespace. Each is null if granted; otherwise it names the missing permission. */
         Rights: {
             changePlan: string | null;
@@ -5599,6 +6451,13 @@ export interface components {
             startRun: string | null;
             test: string | null;
             testApplication: string | null;
+        };
+        /** @description The actions of one row. */
+        RowOffers: {
+            /** @description Of a group, VM, instance, application or plan; for a global group, `globalgroups/<name>`. */
+            id: string;
+            /** @description The first is what a user most likely wants. */
+            offers: components["schemas"]["Offer"][];
         };
         /** @description Which VMs a group protects by itself, and adds to `spec.members`. A VM that stops matching stays protected, and stays a member. */
         Rule: {
@@ -5620,6 +6479,11 @@ export interface components {
              *     the rule follows the group's active cluster.
              */
             sourceCluster?: string | null;
+            /**
+             * @description Label selectors, in the order in which their VMs start. A member gets the position of the first one that it matches as
+             *     its `startOrder`, and starts last if it matches none. Without this field, the rule leaves each `startOrder` to you.
+             */
+            startOrder?: string[];
             /** @description When restarts may begin. Required with InWindow. */
             window?: components["schemas"]["Window"] | null;
         };
@@ -5674,6 +6538,11 @@ export interface components {
             unmatchedVMs?: components["schemas"]["VmRef"][];
             /**
              * Format: int64
+             * @description Those of the refused VMs that you have unprotected. The group is complete without them.
+             */
+            unprotected?: number | null;
+            /**
+             * Format: int64
              * @description Those that wait for their turn, for the window, or for their next stop.
              * @default 0
              */
@@ -5713,9 +6582,13 @@ export interface components {
             verdict: components["schemas"]["Verdict"];
             /** @description Changes whenever its details do. */
             version: string;
+            /** @description The steps that can be approved now. */
+            waitingSteps: string[];
         };
         /** @description A kind of run, and its target. */
         RunChoice: {
+            /** @description Whether the workloads are there already, so that it only runs the steps that are left. */
+            finishes: boolean;
             mode: components["schemas"]["Mode"];
             targetCluster: string;
         };
@@ -5770,6 +6643,8 @@ export interface components {
             verdict: components["schemas"]["Verdict"];
             /** @description Changes whenever its details do. */
             version: string;
+            /** @description The steps that can be approved now. */
+            waitingSteps: string[];
         };
         /** @description The audit report of a run: what was done, by whom, when, and with what result. */
         RunReport: {
@@ -5827,6 +6702,8 @@ export interface components {
             verdict: components["schemas"]["Verdict"];
             /** @description Changes whenever its details do. */
             version: string;
+            /** @description The steps that can be approved now. */
+            waitingSteps: string[];
         };
         /** @description One action of a run. A step of the plan may have several. */
         RunStep: {
@@ -5922,6 +6799,7 @@ export interface components {
         Step: {
             endTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
             message: string | null;
+            /** @description As the engine names it. */
             name: string;
             /**
              * Format: int64
@@ -5930,6 +6808,8 @@ export interface components {
             predictedSeconds: number | null;
             startTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
             state: components["schemas"]["StepState"];
+            /** @description For display. Its wording may change. */
+            title: string;
         };
         /** @description The recovery point that a step's workload starts from. */
         StepPoint: {
@@ -6030,6 +6910,19 @@ export interface components {
             state: string;
             zone: string;
         };
+        /** @description How to stop protecting a VM. */
+        Unprotection: {
+            /**
+             * @description Keeps the replica on the other cluster.
+             * @default false
+             */
+            keepStandby: boolean;
+            /**
+             * @description For a VM that you are going to delete: it leaves its group, and stays stopped with its disks.
+             * @default false
+             */
+            retire: boolean;
+        };
         /** @description The health of an object. */
         Verdict: {
             health: components["schemas"]["Health"];
@@ -6090,10 +6983,14 @@ export interface components {
             group?: string | null;
             /** @default [] */
             namespaces: string[];
+            /** @description With false, a rule is refused if its group has one for other VMs. */
+            replaceRule?: boolean | null;
             /** @description Set for a rule, which needs `namespaces` and `group`. */
             restart?: components["schemas"]["Restart"] | null;
             selector?: string | null;
             sourceCluster: string;
+            /** @description Of a rule: label selectors, in the order in which their VMs start. */
+            startOrder?: string[] | null;
             /** @description A rule always syncs online. */
             syncMode: components["schemas"]["SyncMode"];
             /**
@@ -6125,6 +7022,8 @@ export interface components {
             holdDownSeconds: number;
             /** @description Why it is or is not armed, and since when. */
             verdict: components["schemas"]["Verdict"];
+            /** @description The VMs, as `namespace/name`, whose console, guest agent and probes would hang during a pause until they are restarted. */
+            vmsToRestart: string[];
         };
         /** @description The result of an operation for one VM or application. */
         Workload: {
