@@ -42,7 +42,13 @@ export function ActionDialog({ action: offered, label, remedy }: Props) {
   const [queue, setQueue] = useState(false);
   const [lossless, setLossless] = useState(true);
   const [reason, setReason] = useState("");
-  const asked = { action: edited(offered, edits), ignorePlans, queue, lossless: lossless ? undefined : false };
+  const asked = {
+    action: edited(offered, edits),
+    ignorePlans,
+    queue,
+    skipPreview: false,
+    lossless: lossless ? undefined : false,
+  };
   const preview = usePreview([asked], (signal) => answer(api.POST("/actions/plan", { body: asked, signal })));
   const { plan } = preview;
   // The controls stay while the preview of a change is loading, so that they keep the focus.
