@@ -3,6 +3,8 @@
 //! The levels are walked here and not by kube-cel, because `oldSelf` has to be correlated as the
 //! API server does it: by key in lists of type `map`, and not at all in other lists.
 
+use std::cell::OnceCell;
+
 use serde_json::Value;
 
 use super::cel::{self, Violations};
@@ -13,10 +15,9 @@ use crate::field_error::{child, index, key};
 /// Evaluates all rules on a whole object. `settled`: whether the old one has passed them.
 pub(crate) fn check(node: &Node, value: &Value, old: Option<&Value>, settled: bool) -> Violations {
     let mut found = Violations::default();
-    let whole = old.map(|old| (node, old, value));
     let before = Before {
         old,
-        whole,
+        whole: None,
         settled,
     };
     walk(node, value, before, true, "", &mut found);
@@ -28,28 +29,32 @@ pub(crate) fn check(node: &Node, value: &Value, old: Option<&Value>, settled: bo
 struct Before<'a> {
     old: Option<&'a Value>,
     /// The least part around it of which is known what it was, and what it is.
-    whole: Option<(&'a Node, &'a Value, &'a Value)>,
+    whole: Option<&'a Part<'a>>,
     settled: bool,
 }
 
-impl<'a> Before<'a> {
-    /// Of a part of this, that was `old`.
-    fn of(self, old: Option<&'a Value>, node: &'a Node, new: &'a Value) -> Self {
-        let whole = old.map(|old| (node, old, new)).or(self.whole);
-        Self { old, whole, ..self }
-    }
+struct Part<'a> {
+    node: &'a Node,
+    old: &'a Value,
+    new: &'a Value,
+    /// Each item of a list without keys asks this of the whole list.
+    same: OnceCell<bool>,
+}
 
+impl Before<'_> {
     /// Whether the part is as it was.
     fn same(self) -> bool {
-        self.whole
-            .is_some_and(|(node, old, new)| unchanged(node, old, new))
+        self.whole.is_some_and(|part| {
+            let compare = || unchanged(part.node, part.old, part.new);
+            *part.same.get_or_init(compare)
+        })
     }
 }
 
-fn walk<'a>(
-    node: &'a Node,
-    value: &'a Value,
-    before: Before<'a>,
+fn walk(
+    node: &Node,
+    value: &Value,
+    before: Before<'_>,
     root: bool,
     path: &str,
     found: &mut Violations,
@@ -57,8 +62,18 @@ fn walk<'a>(
     if value.is_null() || !node.ruled {
         return;
     }
+    let own = before.old.map(|old| Part {
+        node,
+        old,
+        new: value,
+        same: OnceCell::new(),
+    });
     let old = before.old.filter(|o| !o.is_null());
-    let before = Before { old, ..before };
+    let before = Before {
+        old,
+        whole: own.as_ref().or(before.whole),
+        settled: before.settled,
+    };
     if let Some(rules) = &node.rules {
         let previous = cel::Previous {
             value: old,
@@ -75,8 +90,8 @@ fn walk<'a>(
                     (None, Additional::Schema(known)) if known.ruled => (&**known, key(path, name)),
                     _ => continue,
                 };
-                let before = before.of(old.and_then(|o| o.get(name)), known, sub);
-                walk(known, sub, before, false, &here, found);
+                let old = old.and_then(|o| o.get(name));
+                walk(known, sub, Before { old, ..before }, false, &here, found);
             }
         }
         Value::Array(items) => {
@@ -85,8 +100,15 @@ fn walk<'a>(
             };
             let earlier = OldItems::of(node, old);
             for (n, item) in items.iter().enumerate() {
-                let before = before.of(earlier.item(item), known, item);
-                walk(known, item, before, false, &index(path, n), found);
+                let old = earlier.item(item);
+                walk(
+                    known,
+                    item,
+                    Before { old, ..before },
+                    false,
+                    &index(path, n),
+                    found,
+                );
             }
         }
         _ => {}
