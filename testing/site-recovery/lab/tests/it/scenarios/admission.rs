@@ -1,7 +1,7 @@
 //! What people hear at once: the webhooks of both control planes, called by the API servers.
 
-use farshore_client::rest;
 use farshore_lab::wait::eventually;
+use farshore_runtime::dry_run;
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::{DRBDResource, FailoverRequest, ProtectionRequest};
 use farshore_site_recovery_lab::SiteRecoveryLab;
@@ -112,8 +112,9 @@ async fn what_makes_no_sense_is_refused_on_the_hub() {
 async fn a_dry_run_tells_what_a_failover_would_do() {
     let (lab, vms) = lab_with_group().await;
     let manifest = user(&lab).failover_manifest("to-west", "shop", "west");
-    let (hub, path) = (&lab.cluster("hub").admin, rest::collection_of(&manifest));
-    let told = rest::warnings(hub, &path, &manifest).await.unwrap();
+    let hub = &lab.cluster("hub").admin;
+    let path = <FailoverRequest as kube::Resource>::url_path(&(), Some(&user(&lab).namespace()));
+    let told = dry_run::warnings(hub, &path, &manifest).await.unwrap();
     let at = |what: &str| {
         told.iter()
             .position(|line| line.contains(what))

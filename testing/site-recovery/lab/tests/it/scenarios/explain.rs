@@ -1,21 +1,22 @@
 //! What is broken is found from what suffers by it.
 
 use farshore_cli::zone_state;
-use farshore_client::rest;
 use farshore_lab::fence::Fence;
 use farshore_lab::wait::eventually;
-use farshore_site_recovery_api::ProtectionRequest;
+use farshore_runtime::dry_run;
+use farshore_site_recovery_api::{FailoverRequest, ProtectionRequest};
 use farshore_site_recovery_core::explain::{Explanation, ObjectKind, explain};
 use farshore_site_recovery_lab::SiteRecoveryLab;
-use kube::Api;
+use kube::{Api, Resource};
 use serde_json::{Value, json};
 
 use super::{lab_with_group, pass, user};
 
 /// The manager's answer to the dry run of a FailoverRequest.
 async fn preview(lab: &SiteRecoveryLab, request: &Value) -> String {
-    let (hub, path) = (&lab.cluster("hub").admin, rest::collection_of(request));
-    let lines = rest::warnings(hub, &path, request).await;
+    let hub = &lab.cluster("hub").admin;
+    let path = FailoverRequest::url_path(&(), request["metadata"]["namespace"].as_str());
+    let lines = dry_run::warnings(hub, &path, request).await;
     lines.map_or_else(|error| error.to_string(), |lines| lines.join("\n"))
 }
 
