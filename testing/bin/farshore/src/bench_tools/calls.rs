@@ -34,8 +34,7 @@ pub const CREATE_PLAN: &str = "create plan all --from east";
 const READS: &[&str] = &[
     STATUS,
     "status -o json",
-    "status --verbose",
-    "status pg/shop-0000",
+    "status pg/shop-0000 --verbose",
     "status plan/all",
     "tree -o wide",
     "explain pg/shop-0000",

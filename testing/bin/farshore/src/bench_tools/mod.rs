@@ -109,7 +109,8 @@ async fn zone(count: usize, cli: &Path, rounds: usize) -> Result<Zone> {
     let vms = setup::many_vms(count, Profile::Quick);
     user.create_zone().await?;
     setup::create_all(user, &vms).await?;
-    let status = tools.measure(&Call::Read(calls::STATUS.into())).await?;
+    // Not as a read: the times of kubectl are remembered, and the lab is not complete yet.
+    let status = tools.measure(&Call::Preview(calls::STATUS.into())).await?;
     let protect = tools
         .measure(&Call::Preview(calls::PROTECT_ALL.into()))
         .await?;
