@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_client::operations::{Proposer, Sender};
+use farshore_common::object::{self, text};
 use farshore_common::words;
 use farshore_workloads::board::objects::id_of;
-use farshore_workloads::board::{Board, HubObjects};
+use farshore_workloads::board::{Board, HubObjects, kind};
 use farshore_workloads::propose::{Intent, Proposal};
 use kube::ResourceExt;
 use tokio::time::{sleep, timeout};
@@ -36,17 +37,11 @@ impl Known {
         let version = |object: &K| object.resource_version()?.parse::<u64>().ok();
         let (namespace, name) = (call.namespace(), object.name_any());
         let (id, newest) = (id_of(&object), version(&object));
-        let current = async {
-            loop {
-                let snapshot = call.snapshot().await.ok()?;
-                let known = snapshot.objects.find::<K>(&namespace, &name);
-                if known.is_some_and(|known| version(known) >= newest) {
-                    return Some(snapshot);
-                }
-                sleep(CATCH_UP_POLL).await;
-            }
+        let is_current = |snapshot: &Snapshot| {
+            let known = snapshot.objects.find::<K>(&namespace, &name);
+            known.is_some_and(|known| version(known) >= newest)
         };
-        if let Ok(Some(snapshot)) = timeout(CATCH_UP, current).await {
+        if let Some(snapshot) = board_when(call, is_current).await {
             return Ok((Self::Board(snapshot), id));
         }
         let mut objects = HubObjects::default();
@@ -69,8 +64,40 @@ impl Known {
     }
 }
 
-/// Fails with the first blocker, if there is one.
+/// As [`send_now`], and returns once the board lists the operation that it has begun. So the caller's next request finds that.
 pub async fn send(call: &Call, proposal: Proposal) -> Result<Written> {
+    let written = send_now(call, proposal).await?;
+    let operation = written.first().and_then(|object| {
+        let kind = kind::Kind::parse(text(&object["kind"])).filter(|kind| kind.is_operation())?;
+        Some(kind.id(object::namespace(object), object::name(object)))
+    });
+    if let Some(id) = operation {
+        let is_listed = |snapshot: &Snapshot| {
+            let board = &snapshot.board;
+            board.operations.iter().any(|row| row.id == id)
+                || board.runs.iter().any(|row| row.id == id)
+        };
+        board_when(call, is_listed).await;
+    }
+    Ok(written)
+}
+
+/// None if the board does not get there soon, as for a user who may not list that kind.
+async fn board_when(call: &Call, is_current: impl Fn(&Snapshot) -> bool) -> Option<Arc<Snapshot>> {
+    let current = async {
+        loop {
+            let snapshot = call.snapshot().await.ok()?;
+            if is_current(&snapshot) {
+                return Some(snapshot);
+            }
+            sleep(CATCH_UP_POLL).await;
+        }
+    };
+    timeout(CATCH_UP, current).await.ok()?
+}
+
+/// Fails with the first blocker, if there is one.
+pub async fn send_now(call: &Call, proposal: Proposal) -> Result<Written> {
     if let Some(blocker) = proposal.blockers.into_iter().next() {
         return Err(blocker.into());
     }

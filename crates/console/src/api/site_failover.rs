@@ -148,5 +148,5 @@ async fn request(
         skip_preview: true,
         ..outage::failover(call.name("cluster"), recovery)
     });
-    operate::send(call, proposer.propose(&intent).await).await
+    operate::send_now(call, proposer.propose(&intent).await).await
 }

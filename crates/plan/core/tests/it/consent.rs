@@ -48,7 +48,7 @@ fn a_group_that_needs_force_waits_for_an_approval_that_names_the_loss() {
     );
     let question = "Step db needs force. That concerns VM shop/db01. Its disk is half copied. Run: kubectl dr -n plans run approve now force.db";
     assert!(record.contains(question), "{record}");
-    assert_eq!(world.only("FailoverRequest")["spec"]["force"], Value::Null);
+    assert_eq!(world.only("FailoverRequest")["spec"]["force"], false);
 
     approve(&mut world, "force.db");
     world.remove_all("FailoverRequest", "db-");

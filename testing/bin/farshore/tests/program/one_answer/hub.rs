@@ -7,11 +7,12 @@ use axum::Router;
 use farshore_apiserver::{ApiServer, Options};
 use farshore_cli::exit::Exit;
 use farshore_cli::pgctl::Host;
-use farshore_client::{plans, rest};
+use farshore_client::rest;
+use farshore_common::Seen;
 use farshore_common::object::{self, text};
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::run::{Action, State};
-use farshore_plan_core::{Command, Settings, run};
+use farshore_plan_core::{Command, Facts, Query, Settings, run};
 use farshore_runtime::{Clock, Connector};
 use http_body_util::BodyExt;
 use kube::Client;
@@ -198,17 +199,16 @@ impl Hub {
         self.put(&plan(step)).await;
         let mut new = json!({"kind": "RecoveryRun", "metadata": {"name": "night"}, "spec": spec});
         new["spec"]["planRef"] = json!({"name": "shop"});
+        new["spec"]["requestedBy"] = json!({"username": "olga"});
         self.run = Some(serde_json::from_value(self.put(&new).await).unwrap());
-        assert!(!self.advance_run().await, "{:?}", self.run);
+        assert!(!self.advance_run().await);
     }
 
     /// Decides as the plan operator does, and returns whether an action has failed. The checks need the sites, so they are skipped.
     pub async fn advance_run(&mut self) -> bool {
-        let (stored, settings) = (self.run.as_mut().unwrap(), Settings::default());
+        let stored = self.run.as_mut().unwrap();
         for _ in 0..ROUNDS {
-            let now = Clock::system().now();
-            let decide = |facts: &_| run::decide(stored, facts, &settings, None, now);
-            let mut decision = plans::decide(&self.client, decide).await;
+            let mut decision = decide(&self.client, stored).await;
             for command in &decision.commands {
                 let written = match command {
                     Command::Create(_, new) => rest::create_manifest(&self.client, new).await,
@@ -228,10 +228,36 @@ impl Hub {
             }
             stored.status = Some(decision.status);
         }
+        println!("{}", json!(stored.tasks()));
         stored
             .tasks()
             .iter()
             .any(|task| task.state == State::Failed)
+    }
+}
+
+/// The run's user may do everything.
+async fn decide(hub: &Client, stored: &RecoveryRun) -> run::Decision {
+    let (mut facts, settings, now) = (Facts::default(), Settings::default(), Clock::system().now());
+    loop {
+        let decision = run::decide(stored, &facts, &settings, None, now);
+        let missing = facts.take_missing();
+        if missing.is_empty() {
+            return decision;
+        }
+        for query in missing {
+            let answer = match &query {
+                Query::DryRun(key, _) if key.kind.kind == "SubjectAccessReview" => {
+                    Seen::Present(json!({"status": {"allowed": true}}))
+                }
+                Query::Get(key) => rest::seen(rest::get(hub, &key.path().unwrap()).await),
+                Query::List(key) => {
+                    rest::seen(rest::list(hub, &key.path().unwrap()).await.map(Value::from))
+                }
+                _ => Seen::Unknown("only an operator answers this".into()),
+            };
+            facts.answer(query, answer);
+        }
     }
 }
 
