@@ -375,3 +375,34 @@ async fn the_deletion_of_a_plan_names_its_waiting_run_and_takes_the_permission()
         assert_eq!(answer.code, code, "{}", answer.text);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_dry_run_of_a_plan_with_many_groups_sends_no_request_for_each() {
+    let (setting, olga) = with_plan().await;
+    let (mut steps, mut counts) = (Vec::new(), Vec::new());
+    for size in [2, 20] {
+        while steps.len() < size {
+            let name = format!("group-{}", steps.len());
+            setting.vm(&name, &name).await;
+            let spec = json!({"members": [{"protectionRequestRef": name}]});
+            let status = json!({"currentState": "running", "activeCluster": "east", "conditions": [condition("Ready", "True")]});
+            setting
+                .of_zone("ProtectionGroup", &name, spec, status)
+                .await;
+            steps.push(
+                json!({"name": name, "protectionGroup": {"namespace": "dr-metro", "name": name}}),
+            );
+        }
+        patch(&setting, PLANS, "shop", json!({"spec": {"steps": steps}})).await;
+        // The first also opens the watches.
+        dry_run(&setting, &olga, "Planned").await;
+        let mark = setting.server.request_log().mark();
+        let planned = dry_run(&setting, &olga, "Planned").await;
+        let names = each(&planned["steps"], "name");
+        assert_eq!(names.len(), 1 + 2 * size, "{planned}");
+        assert_eq!(planned["blockers"], json!([]));
+        let requests = setting.server.request_log().since(mark);
+        counts.push(requests.len());
+    }
+    assert!(counts[1] <= 2 * counts[0], "{counts:?}");
+}
