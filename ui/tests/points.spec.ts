@@ -161,7 +161,8 @@ test("a restore needs the workload's name, and leaves a point that undoes it", a
     await expect(page.getByRole("heading", { name: `Restore of ${name}` })).toBeVisible();
     await expect(state(page)).toHaveText("Completed");
     await look(page, `restored-${name}`);
-    await page.getByRole("main").locator('a[href*="?point="]').last().click();
+    const fact = page.locator(".pf-v6-c-description-list__group", { hasText: "Undo point" });
+    await fact.getByRole("link").click();
     await expect(point(page, "BeforeRestore")).toBeInViewport();
   }
 });

@@ -7,7 +7,7 @@ import { State } from "./Verdict";
 /** The result of a workload's last test, and whether that still applies. */
 export function testState({ lastTest: test }: Schema["Subject"]): Pick<Schema["Verdict"], "health" | "state"> {
   if (!test) return { health: "warning", state: "Never tested" };
-  if (test.pointOnly) return { health: "warning", state: "Only a point was tested" };
+  if (test.pointOnly) return { health: "warning", state: "Point only" };
   if (!test.passed) return { health: "critical", state: "Test failed" };
   if (test.volumesOnly) return { health: "warning", state: "Volumes only" };
   if (test.poweredOn) return { health: "warning", state: "Powered on" };

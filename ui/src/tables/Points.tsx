@@ -1,6 +1,7 @@
 // The recovery points of a workload.
 
 import { Alert } from "@patternfly/react-core";
+import { type ReactNode, useEffect, useRef } from "react";
 import { Link, useSearchParams } from "react-router";
 import type { Schema } from "../api/client";
 import { useDeletedGroups, usePoints } from "../api/points";
@@ -60,12 +61,14 @@ function PointList({ id, subject, found }: Props & { found: Schema["RecoveryPoin
     <Sentences of={found.notes.filter((note) => note.points.includes(point.name)).map((note) => note.message)} />
   );
   const [query] = useSearchParams();
-  const linked = found.points.find((point) => point.name === query.get("point"));
+  const wanted = query.get("point");
+  const linked = found.points.filter((point) => point.name === wanted);
   const list = (
     <Listing
       of="recovery points"
       perPage={10}
-      rows={linked ? [linked] : found.points}
+      rows={wanted ? linked : found.points}
+      hint={wanted && `Point ${wanted} is not listed. It may have expired.`}
       id={byName}
       text={(point) => [moment(pointTime(point)), reason(point)]}
       columns={{
@@ -85,26 +88,32 @@ function PointList({ id, subject, found }: Props & { found: Schema["RecoveryPoin
       }}
     />
   );
-  if (!linked) return list;
+  if (!wanted) return list;
   return (
-    <div ref={reveal}>
+    <Revealed>
       {list}
       <Link to={{ search: "" }}>Show all points</Link>
-    </div>
+    </Revealed>
   );
 }
 
-const reveal = (element: HTMLElement | null) => void element?.scrollIntoView({ block: "center" });
+/** It waits for the page to focus its heading, which scrolls to the top. */
+function Revealed({ children }: { children: ReactNode }) {
+  const element = useRef<HTMLDivElement>(null);
+  useEffect(() => {
+    const timer = setTimeout(() => element.current?.scrollIntoView({ block: "center" }));
+    return () => clearTimeout(timer);
+  }, []);
+  return <div ref={element}>{children}</div>;
+}
 
-/** Links to a point of a workload, for as long as that lists it. */
+/** Links to a point of a workload. The point may have expired, or not be listed yet. */
 export function PointLink({ of: id, name }: { of: string; name: string }) {
-  const { data } = usePoints(id);
-  const point = data?.points.find((listed) => listed.name === name);
-  if (!point) return data ? `${name} (not listed)` : name;
+  const point = usePoints(id).data?.points.find((listed) => listed.name === name);
   return (
     <>
       <Link to={{ pathname: pageOf(id), search: `?point=${name}` }}>{name}</Link>
-      <div className="subtle">{moment(pointTime(point))}</div>
+      {point && <div className="subtle">{moment(pointTime(point))}</div>}
     </>
   );
 }

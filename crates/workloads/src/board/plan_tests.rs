@@ -24,7 +24,7 @@ pub(super) const VOLUMES_ONLY: &str =
 pub(super) const POWERED_ON: &str =
     "The test powered the VMs on, and has no record of a readiness probe or guest agent for each.";
 pub(super) const POINT_ONLY: &str =
-    "Only a recovery point was tested. That does not show whether a failover would work.";
+    "Only a point was tested. That does not show whether a failover would work.";
 
 pub(super) struct PlanTest {
     pub test: LastTest,
