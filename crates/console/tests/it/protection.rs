@@ -62,6 +62,7 @@ async fn a_namespace_is_protected_once_and_only_with_what_exists() {
     for (field, value, code, word) in [
         ("namespaces", json!([]), 400, "at least one"),
         ("namespaces", json!(["Shop"]), 400, "lower-case"),
+        ("namespaces", json!(["shop"]), 409, "protects VM shop/db01"),
         ("config", json!("typo"), 404, "typo"),
         ("dataSyncPolicy", json!("resources"), 400, "type DataSync"),
         ("name", json!("shop"), 201, "disasterinstances/default/shop"),
@@ -69,10 +70,10 @@ async fn a_namespace_is_protected_once_and_only_with_what_exists() {
             "name",
             json!("again"),
             409,
-            "already protects namespace shop",
+            "already protects namespace wiki",
         ),
     ] {
-        let mut asked = json!({"name": "new", "config": "pair", "namespaces": ["shop"]});
+        let mut asked = json!({"name": "new", "config": "pair", "namespaces": ["wiki"]});
         asked[field] = value;
         let path = "/api/v1/testudo/instances/default";
         let answer = setting.ask(&root, "POST", path, asked).await;
