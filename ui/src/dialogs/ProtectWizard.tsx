@@ -8,7 +8,7 @@ import { useBoard } from "../api/board";
 import { answer, api, Problem, queries, type Schema } from "../api/client";
 import { useSettled } from "../api/settled";
 import { type Blocker, Choice, Field, FormBlockers, isAbout, Tick, useProblem } from "../parts/Field";
-import { Failure, Sentences } from "../parts/Message";
+import { Failure, Message } from "../parts/Message";
 import { count, few, nameProblem } from "../units";
 import { Opener, useClose, useDiscardGuard, useSubmit } from "./Dialog";
 import { ProtectReview } from "./ProtectReview";
@@ -143,11 +143,9 @@ export function ProtectWizard({ zone, given }: { zone: Schema["Zone"]; given: Pa
         >
           <WizardStep id="vms" name="VMs" footer={{ isNextDisabled: !hasVms(form) || isWrong(FIELDS.vms) }}>
             <ProtectSelection zone={zone} form={form} set={set}>
-              {!!plan?.selectionWarnings.length && (
-                <Alert isInline variant="warning" component="p" title="Check the selection">
-                  <Sentences of={plan.selectionWarnings} />
-                </Alert>
-              )}
+              {plan?.selectionWarnings.map((text) => (
+                <Alert key={text} isInline isPlain variant="warning" component="p" title={<Message text={text} />} />
+              ))}
             </ProtectSelection>
           </WizardStep>
           <WizardStep
