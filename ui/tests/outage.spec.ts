@@ -160,7 +160,7 @@ test("one banner, by keyboard, fails over all engines in the order of a plan, an
   await press(page, banner.getByRole("button"));
   await expect(dialog).toContainText("The source may still be running.");
   await expect(row(page, "failovers", "Recovery plan: shop, database")).toBeVisible();
-  for (const risk of ["web: The writes after", "db: Any writes after"])
+  for (const risk of ["di/shop: The writes after", "pg/database: Any writes after"])
     await expect(notice(page, "Data at risk")).toContainText(risk);
   await expect(row(page, "failovers", "Global group")).toContainText("app-1, app-2");
   await expect(notice(page, "Not included")).toContainText("web01: The VM is in no group.");
@@ -251,7 +251,7 @@ test("when the site is back, the overview leads to the plan's failback, also fro
   await row(page, "protected workloads", "database").getByRole("button", { name: "Fail back: database" }).click();
   await expect(dialog).toContainText("database is part of a recovery plan");
   await expect(dialog.getByRole("heading", { level: 1 })).toContainText("store");
-  await confirm(page, "Fail back");
+  await confirm(page, "Fail back", "store");
   await expect(page.getByRole("heading", { name: "Failback of store" })).toBeVisible();
   await page.getByRole("button", { name: "Approve: go" }).click();
   await confirm(page, "Approve");

@@ -194,10 +194,10 @@ function useControls() {
 }
 
 /** Long text scrolls inside, so that it cannot push the other notices or the button out of the window. */
-function Notice({ title, variant, children }: { title: string; variant: "danger" | "warning"; children: ReactNode }) {
+function Notice({ title, tone, children }: { title: string; tone?: "critical" | "warning"; children: ReactNode }) {
   return (
     // biome-ignore lint/a11y/noNoninteractiveTabindex: a region that scrolls must be reachable by keyboard
-    <section className={`notice ${variant === "danger" ? "critical" : "warning"}`} aria-label={title} tabIndex={0}>
+    <section className={`notice ${tone ?? ""}`} aria-label={title} tabIndex={0}>
       <h2>{title}</h2>
       {children}
     </section>
@@ -242,13 +242,13 @@ export function Dialog(props: DialogProps) {
         >
           <div className="notices" aria-live="polite">
             {reasons.length > 0 && (
-              <Notice variant="danger" title={props.isPartial ? "Not included" : "This would not complete now"}>
+              <Notice tone="critical" title={props.isPartial ? "Not included" : "This would not complete now"}>
                 <Sentences of={reasons} />
                 <div className="actions">{props.remedies}</div>
               </Notice>
             )}
             {risk && (
-              <Notice variant="warning" title="Data at risk">
+              <Notice tone={confirm || blockers.length > 0 ? "warning" : undefined} title="Data at risk">
                 {risk}
               </Notice>
             )}

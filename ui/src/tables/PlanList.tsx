@@ -23,7 +23,9 @@ export function PlanList({ rows, ...rest }: { rows: Schema["RecoveryPlan"][]; hi
           <>
             <Named id={plan.id} />
             <div className="subtle">
-              {count(plan.steps.length, "step")} · {plan.namespace}
+              {count(plan.steps.length, "step")}
+              <br />
+              <span className="unbroken">{plan.namespace}</span>
             </div>
           </>
         ),

@@ -5,7 +5,6 @@ import { ActionButton } from "../dialogs/ActionButton";
 import { byId, Listing } from "../parts/Listing";
 import { Section } from "../parts/Screen";
 import { Verdict } from "../parts/Verdict";
-import { worstFirst } from "../subjects";
 import { Named } from "./Subjects";
 
 export function Return({ site }: { site: Schema["Return"] }) {
@@ -14,12 +13,13 @@ export function Return({ site }: { site: Schema["Return"] }) {
       <Listing
         of={`steps to return to ${site.id}`}
         perPage={5}
-        rows={worstFirst(site.steps)}
+        rows={site.steps.toSorted((one, other) => Number(!one.offer) - Number(!other.offer))}
         id={byId}
         columns={{
           Name: (step) => <Named id={step.id} text={step.name} />,
           State: (step) => <Verdict verdict={step.verdict} />,
-          "Next step": (step) => step.offer && <ActionButton offer={step.offer} about={step.id} isSmall isPrimary />,
+          "Next step": (step) =>
+            step.offer ? <ActionButton offer={step.offer} about={step.id} isSmall isPrimary /> : "Wait",
         }}
       />
     </Section>

@@ -51,9 +51,10 @@ async fn a_quiet_world_sends_only_signs_of_life_and_a_change_only_its_row() {
         (1, 1, &json!(40))
     );
     setting.kube("DELETE", &web01, Value::Null).await;
+    let gone = ["protectionrequests/dr-metro/web01"];
     assert_eq!(
         stream.board().await["removed"],
-        json!({"vms": ["protectionrequests/dr-metro/web01"]})
+        json!({"vms": gone, "offers": gone})
     );
 }
 
