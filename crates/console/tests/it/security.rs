@@ -480,7 +480,7 @@ async fn each_attempt_is_in_the_audit_log_and_each_operation_has_an_event() {
         );
     }
     assert!(
-        log.contains(r#"object="failoverrequests/dr-metro/shop-planned-"#)
+        log.contains(r#"object="failoverrequests/dr-metro/shop-to-west-"#)
             && log.contains("targetCluster")
     );
     assert!(log.contains("Create a recovery plan") && !log.contains("hunter2"));

@@ -124,6 +124,7 @@ pub fn new_run(cx: &Context, asked: &Failover) -> NewRun {
         reason: asked.reason.clone(),
         generation: asked.plan_generation,
         skip_preview: asked.skip_preview,
+        detailed: asked.detailed,
         ..NewRun::new(&asked.id, mode(asked))
     }
 }

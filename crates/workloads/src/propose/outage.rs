@@ -88,18 +88,12 @@ pub fn preview(cx: &Context, cluster: &str, recovery: &Recovery) -> (Proposal, O
             None,
         );
     }
-    let asked = failover(cluster, recovery);
+    let asked = Failover {
+        detailed: true,
+        ..failover(cluster, recovery)
+    };
     let Some(plan) = cx.objects.by_id::<RecoveryPlan>(&recovery.id) else {
-        return (
-            failover::alone(
-                cx,
-                &Failover {
-                    detailed: true,
-                    ..asked
-                },
-            ),
-            None,
-        );
+        return (failover::alone(cx, &asked), None);
     };
     let target = recovery.target_cluster.as_deref().unwrap_or_default();
     let failing = engines::check(cx, plan, target, false).failing;

@@ -42,6 +42,8 @@ pub struct NewRun {
     pub generation: Option<i64>,
     /// Asks for no dry run, and sends a run that is not expected to complete.
     pub skip_preview: bool,
+    /// Lists each action as a step, instead of all in one line.
+    pub detailed: bool,
 }
 
 impl NewRun {
@@ -57,6 +59,7 @@ impl NewRun {
             reason: None,
             generation: None,
             skip_preview: false,
+            detailed: false,
         }
     }
 }
@@ -107,6 +110,7 @@ pub fn preview(cx: &Context, asked: &NewRun) -> (Option<Preview>, Proposal) {
             engine_warnings = checks.warnings;
         }
     }
+    add_steps(&mut proposal, &found, asked.detailed);
     describe(cx, &mut proposal, plan, &found);
     proposal.warnings.extend(engine_warnings);
     if asked.skip_preview {
@@ -182,6 +186,31 @@ fn plans_preview<'a>(
     Ok((plan, found))
 }
 
+fn add_steps(proposal: &mut Proposal, found: &Preview, detailed: bool) {
+    let prediction = &found.prediction;
+    if detailed {
+        let steps = found.steps.iter().map(|task| match &task.depends_on[..] {
+            [] => task.name.clone(),
+            earlier => format!("{}, after {}", task.name, earlier.join(", ")),
+        });
+        proposal.steps.extend(steps);
+        let time = prediction
+            .rto_seconds
+            .map(|seconds| format!("About {seconds} s. "));
+        proposal.downtime = Some(time.unwrap_or_default() + prediction.message.as_str());
+        proposal.warnings.extend(found.deadlines.iter().cloned());
+        return;
+    }
+    let tasks = Vec::from_iter(found.steps.iter().map(|task| task.name.as_str()));
+    proposal.steps.push(format!("Steps: {}.", tasks.join(", ")));
+    let time = prediction
+        .rto_seconds
+        .map(|seconds| format!("Predicted time: {seconds} s."));
+    proposal
+        .steps
+        .extend(time.into_iter().chain(found.deadlines.iter().cloned()));
+}
+
 fn describe(cx: &Context, proposal: &mut Proposal, plan: &RecoveryPlan, found: &Preview) {
     let (mode, target) = (found.mode, &found.target_cluster);
     let mut leaving = covered(cx.objects, plan, mode);
@@ -197,13 +226,6 @@ fn describe(cx: &Context, proposal: &mut Proposal, plan: &RecoveryPlan, found: &
         _ if leaving.is_empty() => format!(" to {target}, where its workloads are"),
         _ => format!(", which fails over {} to {target}", names(&leaving)),
     };
-    let tasks = Vec::from_iter(found.steps.iter().map(|task| task.name.as_str()));
-    proposal.steps.push(format!("Steps: {}.", tasks.join(", ")));
-    let predicted = found.prediction.rto_seconds;
-    proposal
-        .steps
-        .extend(predicted.map(|seconds| format!("Predicted time: {seconds} s.")));
-    proposal.steps.extend(found.deadlines.iter().cloned());
     let workloads_of = |step: &str| {
         let steps = plan.spec.steps.iter().filter(|other| other.name == step);
         Vec::from_iter(steps.flat_map(named))
