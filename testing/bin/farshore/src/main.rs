@@ -112,8 +112,8 @@ enum Command {
         /// Number of groups that the VMs are in. All are asked to fail over at once.
         #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9999))]
         groups: u16,
-        /// Number of rounds. For site-recovery each has two failovers and two floors; for tools, one run of each call.
-        #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
+        /// For site-recovery, the rounds of two failovers and two floors; 0 leaves them out. For tools, the runs of each call.
+        #[arg(long, default_value_t = 3)]
         rounds: u8,
         /// The kubectl-dr to measure, for tools. The default is the one beside this program, or else the one in PATH.
         #[arg(long, value_name = "FILE")]
