@@ -204,6 +204,9 @@ test("a VM of the rule is unprotected, and protected again", async ({ page }) =>
 });
 
 test("a namespace that is misspelled, or has protected VMs, is refused beside its field", async ({ page }) => {
+  await lab.run(`
+    kubectl apply -f $LAB/testudo.yaml -f examples/testudo/1-config.yaml
+    kubectl --context east create namespace shop`);
   await logIn(page, lab);
   await go(page, "Instances and drills");
   await page.getByRole("button", { name: "Protect namespaces" }).click();

@@ -106,7 +106,7 @@ function Unprotection({ preview: { plan, error, isPending }, children, ...rest }
 
 export function Unprotect({ vm }: { vm: Schema["Vm"] }) {
   const params = { path: { zone: vm.zone, name: vm.name } };
-  const [body, setBody] = useState({ retire: false, keepStandby: false });
+  const [body, setBody] = useState({ retire: false });
   const preview = usePreview(["unprotect", vm.id, body], (signal) =>
     answer(api.POST("/zones/{zone}/vms/{name}/unprotection/plan", { params, body, signal })),
   );
@@ -122,13 +122,7 @@ export function Unprotect({ vm }: { vm: Schema["Vm"] }) {
         label="Retire the VM"
         help="For a VM that you are going to delete. It is not started again."
         value={body.retire}
-        onChange={(retire) => setBody({ ...body, retire })}
-      />
-      <Tick
-        label={`Keep its replica on ${vm.standbyCluster ?? "the standby"}`}
-        help="Otherwise, protecting it again needs a full sync."
-        value={body.keepStandby}
-        onChange={(keepStandby) => setBody({ ...body, keepStandby })}
+        onChange={(retire) => setBody({ retire })}
       />
     </Unprotection>
   );

@@ -88,7 +88,7 @@ fn table() -> Endpoints {
     api.read("/zones/{zone}/vms/{name}/dependents", "List the warnings for unprotecting a VM: the recovery points that have it", protection::dependents_of_vm);
     api.remove("/zones/{zone}/vms/{name}", "Stop protecting a VM", protection::unprotect);
     api.ask("/zones/{zone}/vms/{name}/unprotection/plan", "Preview the end of a VM's protection", protection::plan_unprotection);
-    api.change(Method::POST, "/zones/{zone}/vms/{name}/unprotection", "Stop protecting a VM, and retire it or keep its standby", protection::unprotect_with);
+    api.change(Method::POST, "/zones/{zone}/vms/{name}/unprotection", "Stop protecting a VM, or retire it", protection::unprotect_with);
     api.read("/zones/{zone}/split-brains", "List what each cluster wrote to the VMs that are in split brain", split_brain::writes);
     api.batch("/zones/{zone}/split-brains", "Resolve a split brain", split_brain::resolve);
     api.read("/zones/{zone}/groups", "List groups", read::groups);

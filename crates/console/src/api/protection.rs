@@ -41,8 +41,6 @@ pub struct Protection {
 pub struct Unprotection {
     /// For a VM that you are going to delete: it leaves its group, and stays stopped with its disks.
     retire: bool,
-    /// Keeps the replica on the other cluster.
-    keep_standby: bool,
 }
 
 /// A group to create.
@@ -116,7 +114,7 @@ impl Unprotection {
     async fn intent(self, call: &Call) -> Result<UnprotectVms> {
         Ok(UnprotectVms {
             requests: vec![call.get::<ProtectionRequest>().await?],
-            keeps_standby: self.keep_standby,
+            keeps_standby: false,
             retires: self.retire,
         })
     }
