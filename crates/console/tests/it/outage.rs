@@ -353,6 +353,10 @@ async fn a_step_that_its_engine_would_refuse_is_named_with_the_steps_that_will_n
     instance(&setting, "wiki").await;
     plan_with_wiki(&setting, Value::Null).await;
     lose(&setting, &["east"]).await;
+    let forecast =
+        json!({"status": {"failoverForecast": {"targetCluster": "west", "outcome": "Complete"}}});
+    let shop = format!("{SITE_RECOVERY}/protectiongroups/shop/status");
+    setting.kube("PATCH", &shop, forecast).await;
     let olga = setting.user("olga", OPERATOR).await;
     let plan = setting.get(&olga, PLAN).await;
     for words in ["will fail", "will not complete", "Not every step"] {

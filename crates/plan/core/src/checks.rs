@@ -31,6 +31,7 @@ pub fn readiness<'a>(
         settings,
         now,
         is_last_check: false,
+        is_preview: false,
         points: None,
         force: false,
     };

@@ -117,6 +117,7 @@ pub fn preview(
         now,
         // A failback's resync comes between.
         is_last_check: matches!(mode, Mode::Planned | Mode::Restore),
+        is_preview: true,
         points: chosen.as_ref(),
         force,
     };
@@ -165,6 +166,7 @@ pub fn preview(
         &steps::without_workload(&scope),
     ));
     cautions.extend(points.as_ref().and_then(Points::caution));
+    cautions.extend(steps::without_dry_run(&scope));
     cautions.extend(checks::notes(&checks));
     let history = predict::history(plan, facts);
     let failback = match &chosen {

@@ -7,6 +7,7 @@ use farshore_ramen_api::conditions::{CONSENT_NEEDED, PROTECTED};
 use farshore_ramen_api::meta::annotations::ACCEPT_DATA_LOSS;
 use farshore_ramen_api::meta::labels::GLOBAL_VGR;
 use farshore_site_recovery_api::VmRef;
+use farshore_site_recovery_api::conditions::failover::TARGET_INCONSISTENT;
 use farshore_site_recovery_api::failover_request::plan::{ENDS, WAITS, WHOLE};
 use farshore_testudo_api::operation::OperationType;
 use farshore_workloads::action::Action;
@@ -14,6 +15,7 @@ use farshore_workloads::board::rows::Engine;
 use farshore_workloads::board::{Board, Health, HubObjects};
 use farshore_workloads::propose::failover::{Failover, covering_plan};
 use farshore_workloads::propose::request::{self, Existing};
+use farshore_workloads::propose::run::engines;
 use farshore_workloads::propose::workload::instance::Operate;
 use farshore_workloads::propose::{
     Answers, BlockerKind, Context, Intent, Proposal, propose, site, workload,
@@ -252,6 +254,43 @@ fn what_a_run_has_left_on_a_lost_site_starts_without_the_plan() {
         "status": {"phase": "Failed", "targetCluster": "west", "completionTime": "2026-01-01T00:05:00.000000Z"},
     }));
     assert_eq!(proposed(&all, unplanned(SHOP)).subject, SHOP);
+}
+
+#[test]
+fn an_unplanned_run_goes_by_the_forecast_of_each_group_and_makes_no_dry_run_for_it() {
+    let mut all = [group("shop", 1), vec![plan("night", "shop")]].concat();
+    all[4]["spec"]["steps"] =
+        json!([{"name": "db", "protectionGroup": {"namespace": "dr-metro", "name": "shop"}}]);
+    let forecast = |outcome: &str, reason: &str| json!({"targetCluster": "west", "outcome": outcome, "reason": reason, "message": "Why."});
+    for (forecast, expected) in [
+        (forecast("Complete", ""), None),
+        (forecast("Partial", "Other"), Some("Step db will fail")),
+        (
+            forecast("Blocked", TARGET_INCONSISTENT),
+            Some("Step db waits for your approval"),
+        ),
+        (Value::Null, Some("Not every step could be checked")),
+    ] {
+        all[1]["status"]["failoverForecast"] = forecast;
+        let cautions = decide(&all, &[ENDS, WHOLE], |cx| {
+            engines::check(
+                cx,
+                cx.objects.find("dr-plans", "night").unwrap(),
+                "west",
+                false,
+            )
+            .cautions
+        });
+        assert_eq!(
+            cautions.len(),
+            usize::from(expected.is_some()),
+            "{cautions:?}"
+        );
+        assert!(
+            cautions.concat().starts_with(expected.unwrap_or_default()),
+            "{cautions:?}"
+        );
+    }
 }
 
 #[test]

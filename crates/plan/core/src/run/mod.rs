@@ -103,6 +103,7 @@ pub fn decide(
         settings,
         now,
         is_last_check: false,
+        is_preview: false,
         points: is_for_a_time.then_some(points),
         force: run.spec.force,
     };

@@ -28,10 +28,13 @@ use super::request::{
 };
 use super::restore::Stop;
 use crate::facts::{FAILOVER, Facts, GROUP, Key, Query, TEST};
+use crate::graph::is_in;
 use crate::timeout;
 
 /// The least timeout that a FailoverRequest accepts.
 const SHORTEST_FAILOVER: i32 = 60;
+/// A preview asks the zone managers about so many groups, since each is a request. The run's last check asks about all.
+const PREVIEWED_GROUPS: usize = 8;
 
 /// The group's site, and then the other if some members are there.
 pub(super) fn locations(at: &ObjectRef, facts: &Facts) -> Vec<String> {
@@ -97,7 +100,7 @@ pub(super) fn checks(scope: &Scope, at: &ObjectRef) -> Vec<Finding> {
     if scope.mode != Mode::Test && found.spec.desired_state == DesiredState::Stopped {
         findings.push(runs(running(scope, at, true)));
     }
-    if scope.is_last_check && scope.mode.is_planned() {
+    if scope.is_last_check && scope.mode.is_planned() && gets_dry_run(scope, at) {
         findings.push(dry_run(scope, at, None));
     }
     findings
@@ -139,7 +142,9 @@ pub(super) fn point_checks(scope: &Scope, at: &ObjectRef, point: &str) -> Vec<Fi
     let mut findings = vec![later_members(scope, at, point).unwrap_or_else(|| passed("Point"))];
     if scope.mode == Mode::Restore {
         findings.push(runs(running(scope, at, true)));
-        findings.extend(scope.is_last_check.then(|| dry_run(scope, at, Some(point))));
+        if scope.is_last_check && gets_dry_run(scope, at) {
+            findings.push(dry_run(scope, at, Some(point)));
+        }
     }
     findings
 }
@@ -212,6 +217,31 @@ pub(super) fn accepted_timeout(step: &Step) -> i32 {
     step.timeout_seconds.max(SHORTEST_FAILOVER)
 }
 
+fn groups<'a>(scope: &Scope<'a>) -> impl Iterator<Item = &'a ObjectRef> {
+    let mode = scope.mode;
+    let steps = scope
+        .plan
+        .steps
+        .iter()
+        .filter(move |step| is_in(step, mode));
+    steps.filter_map(|step| step.protection_group.as_ref())
+}
+
+fn gets_dry_run(scope: &Scope, at: &ObjectRef) -> bool {
+    !scope.is_preview
+        || groups(scope)
+            .take(PREVIEWED_GROUPS)
+            .any(|group| group == at)
+}
+
+/// The caution of a preview that has not asked about all groups.
+pub(crate) fn without_dry_run(scope: &Scope) -> Option<String> {
+    let count = groups(scope).count();
+    (scope.is_last_check && count > PREVIEWED_GROUPS).then(|| {
+        format!("Only the first {PREVIEWED_GROUPS} of {count} groups got a dry run; the others are checked by their status. The run makes a dry run of each before it stops anything, and may fail there.")
+    })
+}
+
 fn dry_run_lines(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Seen<Vec<String>> {
     let spec = spec(scope, at, point);
     let mut request = json!({
@@ -226,6 +256,9 @@ fn dry_run_lines(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Seen<Vec
 }
 
 pub(super) fn downtime(scope: &Scope, at: &ObjectRef) -> Option<String> {
+    if !gets_dry_run(scope, at) {
+        return None;
+    }
     let lines = dry_run_lines(scope, at, None);
     let is_downtime = |line: &&String| matches!((*line).into(), plan::Line::Downtime(_));
     lines.present()?.iter().find(is_downtime).cloned()

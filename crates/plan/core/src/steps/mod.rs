@@ -17,6 +17,7 @@ use farshore_common::{Cause, Problem, Seen, words};
 use farshore_plan_api::plan::{Check, CheckResult, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_testudo_api::DisasterGroup;
+pub(crate) use group::without_dry_run;
 pub(crate) use point::without_workload;
 pub(crate) use request::{Context, Halt, Outcome, Scope};
 

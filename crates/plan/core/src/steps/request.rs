@@ -37,6 +37,8 @@ pub(crate) struct Scope<'a> {
     pub now: Timestamp,
     /// Whether the first stop comes next.
     pub is_last_check: bool,
+    /// Whether a user waits for it, and no run goes by it.
+    pub is_preview: bool,
     /// Only a run for a time has them.
     pub points: Option<&'a Chosen>,
     /// The run's `spec.force`.

@@ -55,6 +55,40 @@ fn report(world: &mut World, kind: &str, type_: &str) {
 }
 
 #[test]
+fn the_preview_of_a_large_plan_makes_few_dry_runs_and_says_so() {
+    let names = Vec::from_iter((0..20).map(|n| format!("db{n}")));
+    let group = |name: &String| {
+        step(
+            name,
+            &[],
+            json!({ "protectionGroup": { "namespace": "dr", "name": name } }),
+        )
+    };
+    let mut world = with_points(names.iter().map(group));
+    for name in &names {
+        let mut copy = world.get(GROUP).clone();
+        copy["metadata"] = json!({ "name": name, "namespace": "dr" });
+        world.put(&format!("hub ProtectionGroup dr/{name}"), copy);
+    }
+    for (mode, before, at_risk) in [
+        (Mode::Planned, None, 0),
+        (Mode::Restore, BEFORE.parse().ok(), 20),
+    ] {
+        let plan = world.plan();
+        let found = world
+            .decide(|facts| preview(&plan, mode, None, before, false, facts, world.now))
+            .unwrap();
+        let dry_runs = found.checks.iter().filter(|check| check.name == "DryRun");
+        assert_eq!(
+            (dry_runs.count(), found.data_at_risk.len()),
+            (8, at_risk),
+            "{mode}"
+        );
+        assert!(found.cautions.concat().contains("first 8 of 20 groups"));
+    }
+}
+
+#[test]
 fn a_workload_without_a_point_is_left_out_of_a_test_and_of_a_restore() {
     for mode in [Mode::Test, Mode::Restore] {
         let mut world = with_points([

@@ -7,10 +7,14 @@ use farshore_common::words;
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::{Mode, OnFailure, Step};
 use farshore_plan_core::graph::{is_in, resolve};
-use farshore_site_recovery_api::failover_request::plan::Line;
+use farshore_site_recovery_api::ProtectionGroup;
+use farshore_site_recovery_api::conditions::failover::TARGET_INCONSISTENT;
+use farshore_site_recovery_api::conditions::group::RECOVERABLE;
+use farshore_site_recovery_api::forecast::ForecastOutcome;
 
 use crate::board::plans::named;
 use crate::board::rows::{Engine, Subject};
+use crate::board::unmet;
 use crate::propose::workload::{self, Failover};
 use crate::propose::{Blocker, BlockerKind, Context, Proposal};
 
@@ -40,8 +44,9 @@ pub fn check(cx: &Context, plan: &RecoveryPlan, target: &str, force: bool) -> En
             force,
             ..Failover::default()
         };
-        let own = match cx.board.operator_down(subject.engine, &subject.namespace) {
-            Some(down) => Proposal::default().blocked(Blocker::would_fail(down)),
+        let own = match cx.board.stale(subject) {
+            Some(why) => Proposal::default().blocked(Blocker::would_fail(why)),
+            None if subject.engine == Engine::SiteRecovery => forecast(cx, subject, target, force),
             None => workload::propose(cx, &asked, target),
         };
         found.add(&resolved.steps, step, subject.engine, &own);
@@ -51,6 +56,46 @@ pub fn check(cx: &Context, plan: &RecoveryPlan, target: &str, force: bool) -> En
             .extend(own.warnings.iter().map(|why| format!("{name}: {why}")));
     }
     found
+}
+
+/// What the zone manager has published about a group's failover. A dry run for each group would be slow while a site is lost.
+/// The data at risk is what would stay behind.
+fn forecast(cx: &Context, subject: &Subject, target: &str, force: bool) -> Proposal {
+    let mut own = Proposal::default();
+    let mut unusable = cx.board.unusable(&subject.pair).into_iter();
+    if let Some(lost) = unusable.find(|unusable| unusable.cluster == target) {
+        let why = lost
+            .rejection
+            .unwrap_or_else(|| format!("Cluster {target} is unreachable."));
+        return own.blocked(Blocker::would_fail(why));
+    }
+    let group = cx.objects.by_id::<ProtectionGroup>(&subject.id);
+    let status = group.and_then(|group| group.status.as_ref());
+    let Some((status, forecast)) =
+        status.and_then(|status| Some((status, status.forecast_to(target)?)))
+    else {
+        return own.blocked(Blocker::new(
+            BlockerKind::Unavailable,
+            "No forecast is published.",
+        ));
+    };
+    let message = forecast.message.clone().unwrap_or_default();
+    let needs_force = forecast.reason.as_deref() == Some(TARGET_INCONSISTENT);
+    match forecast.outcome {
+        ForecastOutcome::Complete => {
+            let lack =
+                unmet(&status.conditions, &[RECOVERABLE]).filter(|lack| lack.status == "False");
+            own.data_at_risk
+                .extend(lack.map(|lack| lack.message.clone()));
+        }
+        // The forecast is for a failover without force.
+        _ if force => own.warnings.push(format!("Without force: {message}")),
+        _ if needs_force => own.blockers.push(Blocker::conflict(message).at("force")),
+        ForecastOutcome::Partial | ForecastOutcome::Blocked => {
+            own.blockers.push(Blocker::would_fail(message))
+        }
+    }
+    own
 }
 
 /// The workloads that the run would fail over. One member of a global group stands for the others.
@@ -103,12 +148,11 @@ impl EngineChecks {
             }
             _ => {}
         }
-        let lacks = own
-            .data_at_risk
-            .iter()
-            .filter(|line| engine == Engine::SiteRecovery && Line::from(*line) == Line::LeftBehind);
-        self.cautions
-            .extend(lacks.map(|line| format!("{name}: {line}")));
+        if engine == Engine::SiteRecovery {
+            let lacks = own.data_at_risk.iter();
+            self.cautions
+                .extend(lacks.map(|line| format!("{name}: {line}")));
+        }
     }
 
     fn add_unchecked(&mut self) {
