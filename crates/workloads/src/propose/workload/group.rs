@@ -180,7 +180,12 @@ pub(super) fn propose(cx: &Context, asked: &Failover, target: &str) -> Proposal 
             words::list_by(&asked.vms, VmRef::to_string)
         );
     }
-    let mut proposal = Proposal::new(&asked.id, format!("Fail over {what} to {target}"));
+    let verb = if asked.failback {
+        "Fail back"
+    } else {
+        "Fail over"
+    };
+    let mut proposal = Proposal::new(&asked.id, format!("{verb} {what} to {target}"));
     let Some(group) = row(cx, &asked.id) else {
         return proposal.blocked(not_found(cx, &asked.id));
     };
