@@ -30,9 +30,10 @@ pub enum Role {
 
 pub fn role(kind: &str) -> Role {
     match kind {
-        "ProtectionRequest" | "DRBDVolume" | "DisasterInstance" | "AppBackup" | "BackupPolicy"
+        "ProtectionRequest" | "DisasterInstance" | "AppBackup" | "BackupPolicy"
         | "DisasterBackup" | "DisasterJob" | "DRPlacementControl" => Role::Protection,
         "DRBDResource"
+        | "DRBDVolume"
         | "DataSync"
         | "ResourceSync"
         | "DRGlobalGroup"

@@ -201,7 +201,7 @@ fn line(items: &[&Item<'_>]) -> String {
     let names = Vec::from_iter(items.iter().map(|it| full_name(&it.object)));
     match stage {
         Stage::Operations => format!(
-            "  {kind} {}, of which `kubectl dr report` is made",
+            "  {kind} {} (records of past operations)",
             words::list(&names)
         ),
         Stage::Definitions => format!("  {kind} {}", words::list(&names)),
