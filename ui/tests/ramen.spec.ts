@@ -55,7 +55,7 @@ test("the page says who waits for whom, and asks the rest of the group", async (
 test("the group is relocated back in three clicks, with a report", async ({ page }) => {
   await logIn(page, lab, token);
   await expect(tile(page, "2 Protected and verified")).toBeVisible();
-  await page.getByRole("button", { name: "Relocate: app-2" }).click();
+  await row(page, "steps to return to east", "app-2").getByRole("button", { name: "Relocate: app-2" }).click();
   await expect(page.getByRole("dialog")).toContainText("the last writes are sent");
   await confirm(page, "Relocate");
   await go(page, "Groups and applications");

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { expect } from "@playwright/test";
+import { expect, type Page } from "@playwright/test";
 import {
   confirm,
   figure,
@@ -19,6 +19,8 @@ import { Lab } from "./lab";
 
 const lab = new Lab();
 const runningOn = (cluster: string) => lab.run(`kubectl --context ${cluster} -n shop get vmi -o name`);
+/** After a disaster, the overview also lists the group among the steps to return. */
+const shopRow = (page: Page) => row(page, "protected workloads", "shop");
 const BOTH = /db01\n.*web01$/;
 /** What `.ci/run` runs: the beginning of the story. */
 const SMOKE = { tag: "@smoke" };
@@ -32,7 +34,7 @@ test("the first load is under 500 kB, and an empty hub says how to begin", SMOKE
   page.on("requestfinished", (request) => sizes.push(request.sizes().then((size) => size.responseBodySize)));
   await logIn(page, lab);
   await go(page, "Zones");
-  await expect(page.getByText("pgctl zone create")).toBeVisible();
+  await expect(page.getByText("kubectl dr zone create")).toBeVisible();
   await page.evaluate(() => document.fonts.ready);
   const total = (await Promise.all(sizes)).reduce((sum, size) => sum + size);
   figure("first load", `${Math.round(total / 1000)} kB`);
@@ -138,13 +140,13 @@ test("the keyboard alone fails it back, and each step has its measured and predi
   await logIn(page, lab);
   await expect(row(page, "protected workloads", "shop")).toContainText("Protected");
   await press(page, page.getByRole("button", { name: "Fail back: shop" }));
-  await expect(page.getByRole("dialog")).toContainText(/\d+ s, as in the group.s last failover \(shop-planned-/);
+  await expect(page.getByRole("dialog")).toContainText(/\d+ s, as in the group.s last failover \(shop-to-west-/);
   await press(page, page.getByRole("dialog").getByRole("button", { name: "Fail back", exact: true }));
   await expect(page.getByRole("heading", { name: "Failback of shop" })).toBeFocused();
   await expect(state(page)).toHaveText("Completed");
   for (const step of ["Stopping VMs", "Promoting disks", "Starting VMs"])
     await expect(page.getByRole("listitem", { name: `${step}: done` })).toContainText(/\d\ss, predicted \d+\ss/);
-  await expect(page.getByRole("main")).toContainText("Predicted from shop-planned-");
+  await expect(page.getByRole("main")).toContainText("Predicted from shop-to-west-");
   await look(page, "failback");
   expect([await runningOn("east"), await runningOn("west")]).toEqual([expect.stringMatching(BOTH), ""]);
 });
@@ -254,7 +256,7 @@ test("an open page tells that a site has died, and moves the group away", async 
 
 test("the checks of an open group's page follow a cut link, each with its cause and fix", async ({ page }) => {
   await logIn(page, lab);
-  await page.getByRole("link", { name: "shop", exact: true }).click();
+  await shopRow(page).getByRole("link").click();
   await expect(row(page, "readiness checks", "VMs")).toContainText("Protected");
   const cut = Date.now();
   await lab.fault("link cut");
@@ -287,7 +289,7 @@ test("a failover that would wait says so, and can be aborted", async ({ page }) 
   await logIn(page, lab);
   await lab.fault("link cut");
   await expect(row(page, "protected workloads", "shop")).toContainText("Degraded");
-  await page.getByRole("button", { name: "Fail back: shop" }).click();
+  await shopRow(page).getByRole("button", { name: "Fail back: shop" }).click();
   await expect(page.getByText("This would not complete now")).toBeVisible();
   await expect(page.getByRole("dialog").getByRole("button", { name: "Fail back", exact: true })).toBeDisabled();
   await look(page, "plan-blocked");
@@ -295,7 +297,7 @@ test("a failover that would wait says so, and can be aborted", async ({ page }) 
   await confirm(page, "Fail back", "shop");
   const failover = page.url();
   await go(page, "Overview");
-  await expect(page.getByRole("button", { name: "Fail back: shop" })).toBeDisabled();
+  await expect(shopRow(page).getByRole("button", { name: "Fail back: shop" })).toBeDisabled();
   await page.goto(failover);
   await page.getByRole("button", { name: "Abort" }).click();
   await confirm(page, "Abort");
@@ -362,7 +364,7 @@ test.describe(() => {
 
 test("a group is deleted and a VM unprotected only by name", async ({ page }) => {
   await logIn(page, lab);
-  await page.getByRole("link", { name: "shop", exact: true }).click();
+  await shopRow(page).getByRole("link").click();
   await page.getByRole("button", { name: "Delete" }).click();
   await confirm(page, "Delete", "shop");
   await expect(page.getByRole("heading", { name: "No groups" })).toBeVisible();

@@ -84,7 +84,7 @@ export function PreviewDialog({ name, preview, submit, children, after, ...rest 
       isReady={!!plan || needsConsent}
       confirm={(needsConsent ? consent.value : plan?.destructive && blockers.length === 0) ? name : undefined}
       blockers={blockers}
-      risk={plan && plan.dataAtRisk.length > 0 && <Sentences of={plan.dataAtRisk.map(withoutLabel)} />}
+      risk={plan && plan.dataAtRisk.length > 0 && <Sentences of={plan.dataAtRisk.map(capitalized)} />}
       consent={needsConsent ? consent : undefined}
     >
       {children}
@@ -102,10 +102,8 @@ export function PreviewDialog({ name, preview, submit, children, after, ...rest 
   );
 }
 
-/** Only for text whose label was removed. Other lines may begin with a name. */
-const capitalized = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
-
-const withoutLabel = (risk: string) => risk.replace(/^Data at risk: (.*)/s, (_, rest) => capitalized(rest));
+/** The CLI prints these after a label. A line may also begin with a name, as in `db: `, and that stays as it is. */
+const capitalized = (text: string) => text.replace(/^[a-z](?=[a-z]*[ .,])/, (letter) => letter.toUpperCase());
 
 function Plan({ plan }: { plan: Schema["Plan"] }) {
   const cautions = [...plan.cautions, ...plan.dependents];
