@@ -270,7 +270,8 @@ test("the checks of an open group's page follow a cut link, each with its cause 
   await page.goBack();
   const group = page.url();
   await row(page, "readiness checks", "Recoverable").getByRole("link", { name: "Read its events" }).click();
-  await expect(row(page, "problems", "db01").first()).toContainText("is not connected to its peer");
+  await expect(row(page, "problems", "dr-metro/db01")).toContainText("is not connected to its peer");
+  await expect(row(page, "problems", "ProtectionZone")).toContainText("The clusters do not reach each other");
   await expect(row(page, "events", "ProtectionRequest").first()).toBeVisible();
   await look(page, "events-of-a-cut-link");
   for (const name of ["Health", "Replication"]) {

@@ -6,8 +6,8 @@ import type { Schema } from "../api/client";
 import { byId, Listing } from "../parts/Listing";
 import { Message } from "../parts/Message";
 import { Section } from "../parts/Screen";
-import { Ago } from "../parts/Time";
-import { pageOf } from "../subjects";
+import { Age } from "../parts/Time";
+import { pageOf, subjects } from "../subjects";
 
 /** Whether a row is of the object with this id or `namespace/name`, or of a part of that. */
 export const concerns = (row: { about: string[] }, of: string) =>
@@ -17,29 +17,54 @@ function Subject({ finding }: { finding: Schema["Finding"] }) {
   const page = finding.about.map(pageOf).find(Boolean);
   return (
     <>
-      {page ? <Link to={page}>{finding.name}</Link> : finding.name}
+      {page ? (
+        <Link to={page} className="name">
+          {finding.name}
+        </Link>
+      ) : (
+        finding.name
+      )}
       <div className="subtle">{finding.kind}</div>
     </>
   );
 }
 
-/** Nothing while all is well. `of` narrows the list. */
+/** A row for each object, those of clusters first. Nothing while all is well. `of` narrows it to a workload and its clusters. */
 export function Findings({ of }: { of?: string | null }) {
-  const findings = useBoard().findings.filter((finding) => !of || concerns(finding, of));
+  const board = useBoard();
+  const own = subjects(board).filter(({ id }) => of && concerns({ about: [id] }, of));
+  const wanted = of && [of, ...own.map(({ pair }) => pair)];
+  const objects = new Map<string, { id: string; first: Schema["Finding"]; all: Schema["Finding"][] }>();
+  for (const finding of board.findings.toSorted((a, b) => (a.id < b.id ? -1 : 1))) {
+    if (wanted && !wanted.some((id) => concerns(finding, id))) continue;
+    const [id = ""] = finding.about;
+    const row = objects.get(id) ?? { id, first: finding, all: [] };
+    row.all.push(finding);
+    objects.set(id, row);
+  }
+  const ofClusters = (finding: Schema["Finding"]) => Number(board.pairs.some(({ id }) => concerns(finding, id)));
+  const rows = [...objects.values()].sort((a, b) => ofClusters(b.first) - ofClusters(a.first));
   return (
-    findings.length > 0 && (
+    rows.length > 0 && (
       <Section title="Current problems">
         <Listing
           of="problems"
-          perPage={10}
-          rows={findings}
+          perPage={5}
+          rows={rows}
           id={byId}
-          text={(finding) => [finding.name, finding.condition, finding.message]}
+          text={({ all }) => all.flatMap(({ condition, message }) => [condition, message])}
           columns={{
-            Object: (finding) => <Subject finding={finding} />,
-            Condition: (finding) => finding.condition,
-            Since: (finding) => <Ago time={finding.since} />,
-            Cause: (finding) => <Message text={finding.message} />,
+            Object: ({ first }) => <Subject finding={first} />,
+            "Conditions that are not healthy": ({ all }) =>
+              all.map(({ id, condition, since, message }) => (
+                <div key={id}>
+                  <strong>{condition}</strong>{" "}
+                  <span className="subtle unbroken">
+                    for <Age of={since} />
+                  </span>
+                  : <Message text={message} />
+                </div>
+              )),
           }}
         />
       </Section>
