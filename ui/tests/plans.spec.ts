@@ -176,7 +176,7 @@ test("a planned run has exactly those steps, and is paused, approved by an appro
 test("a failback is aborted before its last step", async ({ page }) => {
   await openPlan(page);
   await expect(page.getByRole("heading", { name: "Readiness to fail over to east" })).toBeVisible();
-  await expect(state(page)).toHaveText("Ready");
+  await expect(state(page)).toHaveText("Failed over");
   await choose(page, "Failback to east");
   await expect(page.getByRole("radio", { name: /^Planned/ })).toHaveCount(0);
   await confirm(page, "Fail back");

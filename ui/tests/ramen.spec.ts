@@ -92,8 +92,8 @@ test("a relocation whose target dies is called off", async ({ page }) => {
   await page.getByRole("button", { name: "Fail over: app-1" }).click();
   await expect(row(page, "workloads", "where it was last placed")).toHaveCount(2);
   await confirm(page, "Fail over", "app-1");
-  await expect(state(page)).toHaveText("Failed over");
+  await expect(state(page)).toHaveText("Cancelled");
   await go(page, "Groups and applications");
-  await expect(row(page, "applications", "Failed over")).toHaveCount(2);
+  await expect(row(page, "applications", "Cancelled")).toHaveCount(2);
   expect(await placed()).toBe("east east");
 });
