@@ -15,19 +15,22 @@ export function PlanDrafts({ user }: { user: string }) {
     window.addEventListener("beforeunload", ask);
     return () => window.removeEventListener("beforeunload", ask);
   }, [hasDrafts]);
-  return drafts
-    .filter(([address]) => address !== pathname + search)
-    .map(([address, { name }]) => (
-      <Alert
-        key={address}
-        isInline
-        variant="info"
-        component="p"
-        title={
-          <>
-            Plan {name} has unsaved changes. <Link to={address}>Continue editing</Link>
-          </>
-        }
-      />
-    ));
+  const elsewhere = drafts.filter(([address]) => address !== pathname + search);
+  return (
+    <div className="alarms">
+      {elsewhere.map(([address, { name }]) => (
+        <Alert
+          key={address}
+          isInline
+          variant="info"
+          component="p"
+          title={
+            <>
+              Plan {name} has unsaved changes. <Link to={address}>Continue editing</Link>
+            </>
+          }
+        />
+      ))}
+    </div>
+  );
 }
