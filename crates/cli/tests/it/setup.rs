@@ -110,7 +110,8 @@ fn one_command_renews_all_credentials_and_only_from_their_own_cluster(terminal: 
     }
     terminal.does(&format!(
         "{}kubectl --kubeconfig new-team auth whoami
-        kubectl -n team delete recoveryplan team --timeout=2m",
+        kubectl -n team delete recoveryplan team --timeout=2m
+        kubectl -n team delete secret east",
         save("new", ("team", "east"))
     ));
     says(
