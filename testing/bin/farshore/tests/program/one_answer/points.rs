@@ -7,12 +7,21 @@ use super::failovers::{application, group, holding, instance, object, step};
 
 const TIME: &str = "2026-01-01T00:00:00Z";
 
-/// The workload, which is the last object, gets the point `one`. Site Recovery drops the fields of Testudo.
+/// The workload, which is the last object, gets the point `one`.
 fn with_point(mut objects: Vec<Value>) -> Vec<Value> {
-    objects.last_mut().unwrap()["status"]["recoveryPoints"] = json!([{
-        "name": "one", "time": TIME, "reason": "Scheduled", "site": "west",
-        "sourceCluster": "east", "storageRepository": "s3", "resourceBackup": "b", "resourceTime": TIME,
-    }]);
+    let workload = objects.last_mut().unwrap();
+    let mut point = json!({"name": "one", "time": TIME, "reason": "Scheduled", "site": "west"});
+    if workload["kind"] == "DisasterInstance" {
+        for (field, value) in [
+            ("sourceCluster", "east"),
+            ("storageRepository", "s3"),
+            ("resourceBackup", "b"),
+            ("resourceTime", TIME),
+        ] {
+            point[field] = value.into();
+        }
+    }
+    workload["status"]["recoveryPoints"] = json!([point]);
     objects
 }
 
