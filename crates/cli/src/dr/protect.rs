@@ -150,6 +150,16 @@ impl Protect {
                 continue;
             };
             let mut proposal = proposer(&cx.hub, &inventory).propose(&intent).await;
+            // Its object does not exist yet, so it is shown under the name that was typed.
+            match &intent {
+                Intent::ProtectNamespaces(asked) => {
+                    proposal.subject = format!("namespace/{}", asked.name)
+                }
+                Intent::ProtectPlacement(asked) => {
+                    proposal.subject = format!("placement/{}/{}", asked.namespace, asked.name)
+                }
+                _ => {}
+            }
             for blocker in &mut proposal.blockers {
                 blocker.message = with_flag(blocker);
             }

@@ -36,8 +36,8 @@ fn wrong_input_gets_a_sentence_and_an_exit_code() {
 
 fn mistakes(t: &Terminal) {
     says(
-        &t.exits(2, "kubectl dr protect shop/web01 --target-node west1"),
-        &["Warning: cluster west has no node", "--yes"],
+        &t.exits(4, "kubectl dr protect shop/web01 --target-node west1"),
+        &["Cluster west has no node west1", "Nothing was changed"],
     );
     says(
         &t.exits(4, "kubectl dr test shop --vms db1 --dry-run"),

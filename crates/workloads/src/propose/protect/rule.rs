@@ -48,7 +48,7 @@ impl SetRule {
     pub fn propose(&self, zone: &ProtectionZone, stored: Option<&ProtectionGroup>) -> Proposal {
         let (namespace, name, rule) = (namespace_of(zone), &self.group, &self.rule);
         let subject = id::<ProtectionGroup>(namespace, name);
-        let mut proposal = Proposal::new(&subject, format!("Store a rule on group {name}"));
+        let mut proposal = Proposal::new(&subject, format!("Store this rule on group {name}"));
         proposal.blockers.extend(check_name("group", name).err());
         proposal.blockers.extend(check(rule, zone).err());
         let Some(group) = stored else {
