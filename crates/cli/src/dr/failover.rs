@@ -308,7 +308,9 @@ impl Request<'_> {
             ..self.asked.clone()
         });
         let mut proposal = proposer(hub, self.inventory).propose(&intent).await;
-        if let Some(plan) = plan {
+        if let Some(plan) = plan
+            && proposal.blockers.is_empty()
+        {
             let name = &object.reference;
             let mut alone = format!("To fail over only {name}, add --ignore-recovery-plans.");
             if plan.moves_more {

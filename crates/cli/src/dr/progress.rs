@@ -62,7 +62,8 @@ fn outcome(before: &Value, now: &Value) -> anyhow::Result<Outcome> {
 
 /// Of an object that is being deleted, only its end is waited for, or a failover that comes first.
 fn deletion(before: &Value, now: &Value) -> anyhow::Result<Outcome> {
-    if Kind::parse(text(&now["kind"])) == Some(Kind::Drpc) {
+    // The result of a deletion has no spec, and is no failover.
+    if Kind::parse(text(&now["kind"])) == Some(Kind::Drpc) && !before["spec"].is_null() {
         let drpc: DRPlacementControl = rest::typed(now.clone())?;
         if let Some(failover) = drpc.failover_before_deletion(&rest::typed(before.clone())?) {
             return Ok(failover);
@@ -196,6 +197,8 @@ mod tests {
         now["status"]["preferredDecision"] = json!({"clusterName": "west"});
         assert_eq!(look("pay", &before, Some(&now)).unwrap().1, Some(true));
         assert_eq!(look("pay", &now, Some(&now)).unwrap().1, None);
+        before["spec"] = Value::Null;
+        assert_eq!(look("pay", &before, Some(&now)).unwrap().1, None);
     }
 
     #[test]

@@ -70,14 +70,18 @@ async fn failovers_plans_and_the_what_if_have_the_verdicts_of_the_table() {
         let kind = if case.is_ramen { "drpc" } else { "di" };
         let (workload, mut plans) = (format!("{kind}/default/{name}"), Vec::new());
         // With --from, the workload's recovery plan runs.
-        for what in [workload.clone(), format!("--from {source}")] {
+        for what in [
+            format!("{workload} --ignore-recovery-plans"),
+            format!("--from {source}"),
+        ] {
             for type_ in ["planned", "unplanned"] {
                 plans.push(dr(home, format!("failover {what} --type {type_} --dry-run")).await);
             }
         }
         let mut found = Vec::from_iter(plans.iter().map(|(is_refused, _)| *is_refused));
         assert_eq!(found.pop(), Some(false), "{name}: {}", plans[3].1);
-        found.push(plans[3].1.to_string().contains("will not fail over"));
+        let run = plans[3].1.to_string();
+        found.push(run.contains("Step it will fail") || run.contains("waits for your approval"));
         assert_eq!(found, case.refusals(), "{name}: {plans:#?}");
 
         let (_, report) = dr(home, format!("whatif --lose site {source}")).await;

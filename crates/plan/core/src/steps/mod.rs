@@ -126,7 +126,7 @@ pub(crate) fn engine_deadline(scope: &Scope, step: &Step) -> Option<String> {
         _ => step.dr_placement_controls.first().map(|at| {
 let longer = crate::timeout::chosen(step).map_or("", |_| ", or after the step's timeout if that is longer");
             format!(
-                "A relocation rolls back at its own deadline{longer}. Run: kubectl dr -n {} failover drpc/{} --to {} --dry-run",
+                "A relocation rolls back at its own deadline{longer}. Run: kubectl dr -n {} failover drpc/{} --to {} --ignore-recovery-plans --dry-run",
                 at.namespace, at.name, scope.target.name
             )
         }),
