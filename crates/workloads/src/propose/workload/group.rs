@@ -230,13 +230,13 @@ pub(super) fn propose(cx: &Context, asked: &Failover, target: &str) -> Proposal 
         }
         Err(blocker) => proposal.blockers.push(blocker),
     }
-    let mut zones = cx
-        .objects
-        .within::<ProtectionZone>(&group.subject.namespace);
-    // A hub that was rebuilt without the lost site has no kubeconfig for it, and that is no reason to wait.
     if proposal.stalls || !proposal.blockers.is_empty() {
-        let fault = zones.find_map(access_fault);
-        proposal.warnings.extend(fault.map(String::from));
+        let mut zones = cx
+            .objects
+            .within::<ProtectionZone>(&group.subject.namespace);
+        proposal
+            .warnings
+            .extend(zones.find_map(access_fault).map(String::from));
     }
     proposal
 }
