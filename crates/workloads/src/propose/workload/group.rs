@@ -230,6 +230,7 @@ pub(super) fn propose(cx: &Context, asked: &Failover, target: &str) -> Proposal 
         }
         Err(blocker) => proposal.blockers.push(blocker),
     }
+    // A hub that was rebuilt without the lost site has no kubeconfig for it, and that is no reason to wait.
     if proposal.stalls || !proposal.blockers.is_empty() {
         let mut zones = cx
             .objects
