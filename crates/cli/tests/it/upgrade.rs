@@ -73,6 +73,14 @@ fn describe_command(command: &str, lines: &mut Lines) {
             let items = noted(line, label).into_iter();
             lines.extend(items.map(|item| format!("{command} {entry} ({item})")));
         }
+        // An optional list accepts all that a single required argument did.
+        if let Some(name) = entry
+            .strip_prefix('[')
+            .and_then(|rest| rest.strip_suffix("]..."))
+        {
+            let values = noted(line, "possible values").into_iter();
+            lines.extend(values.map(|value| format!("{command} <{name}> ({value})")));
+        }
     }
 }
 
