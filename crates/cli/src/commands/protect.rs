@@ -223,15 +223,17 @@ impl Protect {
     }
 
     pub async fn run(self, session: &Session) -> anyhow::Result<()> {
-        let zone = protect_plan::zone_objects(session).await?;
+        let zone = protect_plan::zone_objects(session).await;
         if self.options.dry_run {
-            return self.check(session, &zone).await;
+            return self.check(session, &zone?).await;
         }
-        let mut all = zone.requests.clone();
         let source = self.source(session);
         let target = session.peer_of(source)?;
-        // The plan is advice: the manager validates each request.
-        let plans = Box::pin(self.plans(session, &zone)).await;
+        // The manager validates each request, so a user who may not read groups or policies can do without the plans.
+        let (plans, mut all) = match zone {
+            Ok(zone) => (Box::pin(self.plans(session, &zone)).await, zone.requests),
+            Err(error) => (Err(error), session.list::<ProtectionRequest>().await?),
+        };
         output::note(&match &plans {
             Ok(plans) => plans_text(plans),
             Err(error) => format!("warning: no preview is available: {error:#}"),

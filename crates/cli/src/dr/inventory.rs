@@ -73,7 +73,9 @@ impl Inventory {
     /// How commands name the object of an id, also one that does not exist.
     pub fn reference(&self, id: &str) -> String {
         let (plural, path) = id.split_once('/').unwrap_or_default();
-        let kind = Kind::parse(plural).map_or(plural, |kind| kind.short());
+        let Some(kind) = Kind::parse(plural).map(Kind::short) else {
+            return id.into();
+        };
         let name = path.rsplit('/').next().unwrap_or(path);
         let is_namesake = |it: &Object| it.kind.short() == kind && it.name == name;
         match self.by_id(id) {
