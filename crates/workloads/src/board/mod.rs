@@ -274,18 +274,18 @@ impl Board {
                 subject.verdict.state = STANDBY_UNREACHABLE.into();
             }
         }
-        for plan in self
-            .plans
-            .iter_mut()
-            .filter(|it| it.verdict.state == plans::NOT_READY)
-        {
-            if let Some(state) = plans::expected_state(objects, plan) {
+        for plan in &mut self.plans {
+            let is_not_ready = plan.verdict.state == plans::NOT_READY;
+            if !is_not_ready && plan.verdict.state != plans::UNFINISHED {
+                continue;
+            }
+            if is_not_ready && let Some(state) = plans::expected_state(objects, plan) {
                 plan.verdict.state = state.into();
             }
             for outage in &self.outages {
                 if outage.recoveries.iter().any(|it| it.id == plan.id) {
                     plan.verdict.state = SITE_UNREACHABLE.into();
-                } else if plan.target_cluster.as_ref() == Some(&outage.id) {
+                } else if is_not_ready && plan.target_cluster.as_ref() == Some(&outage.id) {
                     plan.verdict.state = STANDBY_UNREACHABLE.into();
                 }
             }

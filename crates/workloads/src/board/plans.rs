@@ -20,6 +20,7 @@ use super::{Health, HubObjects, Verdict, unmet};
 use crate::response_types;
 
 const FAILED_OVER: &str = "Failed over";
+pub(super) const UNFINISHED: &str = "Unfinished";
 pub(super) const NOT_READY: &str = "Not ready";
 
 response_types! {
@@ -104,9 +105,14 @@ pub(super) fn row(objects: &HubObjects, plan: &RecoveryPlan) -> PlanRow {
     let mut readiness = verdict(condition::READY);
     match &unfinished {
         Some(left) if readiness.health >= Health::Warning => {
-            readiness = Health::Warning
-                .is("Unfinished")
-                .because(left.message.clone());
+            readiness = Health::Warning.is(UNFINISHED).because(left.message.clone());
+        }
+        // The checks are for the next run, and fail as long as the other site is lost.
+        Some(left) if readiness.state == NOT_READY => {
+            let mut lines = vec![left.message.clone()];
+            lines.extend(readiness.message.take());
+            lines.dedup();
+            readiness = readiness.named(UNFINISHED).because(lines.join("\n"));
         }
         None if readiness.health == Health::Ok
             && status.target_cluster.as_ref() == Some(&plan.spec.primary.name) =>

@@ -298,13 +298,33 @@ fn a_plan_whose_steps_have_not_followed_its_workloads_can_be_finished() {
     let mut night = plan("night", "shop");
     let job = json!({"name": "job", "job": {"template": {"spec": {"template": {"spec": {"containers": []}}}}}});
     night["spec"]["steps"].as_array_mut().unwrap().push(job);
-    night["status"]["conditions"] = json!([condition("Ready", "True", "ChecksPassed", "")]);
-    for (standby, phase, state, finishing) in [
-        ("east", "Completed", "Failed over", None),
-        ("east", "Aborted", "Unfinished", Some("Unplanned west")),
-        ("west", "Completed", "Unfinished", Some("Failback east")),
-        ("west", "Aborted", "Ready", None),
+    let (ready, not_ready) = (("True", "ChecksPassed"), ("False", "ChecksFailed"));
+    for ((status, reason), standby, phase, state, finishing) in [
+        (ready, "east", "Completed", "Failed over", None),
+        (
+            ready,
+            "east",
+            "Aborted",
+            "Unfinished",
+            Some("Unplanned west"),
+        ),
+        (
+            not_ready,
+            "east",
+            "Aborted",
+            "Unfinished",
+            Some("Unplanned west"),
+        ),
+        (
+            ready,
+            "west",
+            "Completed",
+            "Unfinished",
+            Some("Failback east"),
+        ),
+        (ready, "west", "Aborted", "Ready", None),
     ] {
+        night["status"]["conditions"] = json!([condition("Ready", status, reason, "")]);
         night["status"]["targetCluster"] = json!(standby);
         let time = "2026-01-01T00:00:00.000000Z";
         let task = json!({"name": "failover/it", "step": "it", "action": "Failover", "stage": "Recover", "state": "Completed", "startTime": time});
