@@ -236,6 +236,7 @@ fn of_applications() -> Vec<Case> {
     away[1]["spec"]["action"] = "Failover".into();
     away[1]["spec"]["failoverCluster"] = "west".into();
     away[1]["status"] = placed("west", "FailedOver", 1);
+    away[1]["status"]["failovers"] = 1.into();
     vec![
         Case {
             name: "an application's relocation",

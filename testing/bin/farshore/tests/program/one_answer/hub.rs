@@ -221,8 +221,13 @@ impl Hub {
                 };
                 written.unwrap();
             }
-            for task in decision.status.steps.iter_mut().flatten() {
-                if task.action == Action::Check {
+            let tasks = decision.status.steps.get_or_insert_default();
+            let ended = tasks.iter().filter(|task| task.state.has_ended());
+            let ended = Vec::from_iter(ended.map(|task| task.name.clone()));
+            for task in tasks {
+                if task.action == Action::Check
+                    && task.depends_on.iter().all(|name| ended.contains(name))
+                {
                     task.state = State::Completed;
                 }
             }
