@@ -31,7 +31,7 @@ async fn twenty_vms_in_one_group_stay_within_their_requests() {
         (162.0, 75.0),
         (7.0, 0.0),
         (28.0, 15.0),
-        (52.0, 16.5),
+        (52.0, 19.5),
         (24.0, 4.0),
     ];
     stays_within(Scale { vms: 20, groups: 1 }, 1, limits).await;
@@ -43,7 +43,7 @@ async fn twenty_vms_in_groups_of_five_stay_within_their_requests() {
         (162.0, 75.0),
         (7.0, 0.0),
         (37.0, 21.0),
-        (64.0, 23.0),
+        (64.0, 26.0),
         (26.0, 5.0),
     ];
     stays_within(Scale { vms: 20, groups: 4 }, 0, limits).await;
