@@ -4592,7 +4592,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Stop protecting a VM, and retire it or keep its standby */
+        /** Stop protecting a VM, or retire it */
         post: {
             parameters: {
                 query?: never;
@@ -6912,11 +6912,6 @@ export interface components {
         };
         /** @description How to stop protecting a VM. */
         Unprotection: {
-            /**
-             * @description Keeps the replica on the other cluster.
-             * @default false
-             */
-            keepStandby: boolean;
             /**
              * @description For a VM that you are going to delete: it leaves its group, and stays stopped with its disks.
              * @default false
