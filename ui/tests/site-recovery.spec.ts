@@ -291,10 +291,9 @@ test("a failover that would wait says so, and can be aborted", async ({ page }) 
   await lab.fault("link cut");
   await expect(row(page, "protected workloads", "shop")).toContainText("Degraded");
   await shopRow(page).getByRole("button", { name: "Fail back: shop" }).click();
-  await expect(page.getByText("This would not complete now")).toBeVisible();
+  await expect(page.getByRole("dialog")).toContainText("The failover would wait");
   await expect(page.getByRole("dialog").getByRole("button", { name: "Fail back", exact: true })).toBeDisabled();
   await look(page, "plan-blocked");
-  await page.getByLabel("Start anyway").check();
   await confirm(page, "Fail back", "shop");
   const failover = page.url();
   await go(page, "Overview");
