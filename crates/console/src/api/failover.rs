@@ -2,7 +2,7 @@
 
 use farshore_site_recovery_api::failover_request::FailoverType;
 use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup};
-use farshore_workloads::propose::{self, BlockerKind, Intent, Proposal};
+use farshore_workloads::propose::{self, Blocker, BlockerKind, Intent, Proposal};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -59,7 +59,12 @@ async fn propose(call: &Call, asked: Failover, is_preview: bool) -> Result<Propo
 }
 
 pub async fn plan(call: Call, asked: Failover) -> Result<Plan> {
-    let proposal = propose(&call, asked, true).await?;
+    let mut proposal = propose(&call, asked, true).await?;
+    // As for the CLI's dry run, a failover that would wait does not pass.
+    if proposal.stalls {
+        let why = "The failover would not complete now; see its cautions.";
+        proposal.blockers.push(Blocker::would_fail(why));
+    }
     let mut blockers = proposal.blockers.iter();
     match blockers.find(|blocker| {
         matches!(
