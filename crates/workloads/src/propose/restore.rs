@@ -112,6 +112,7 @@ fn fill(
     let Some(lines) = lines else {
         *proposal = std::mem::take(proposal).joining(object::name(&new));
         proposal.destructive = way == Way::Replace;
+        proposal.data_at_risk = assess(&workload, asked, way, &[], &[]).data_at_risk;
         proposal.writes.push(Write::Create(new));
         return Ok(question);
     };

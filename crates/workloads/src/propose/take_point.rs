@@ -2,8 +2,8 @@
 
 use farshore_common::{meta, time};
 use farshore_site_recovery_api::ProtectionGroup;
-use farshore_site_recovery_api::recovery_points::{REQUEST, REQUEST_RETENTION};
-use farshore_testudo_api::operation::DisasterOperationSpec;
+use farshore_site_recovery_api::recovery_points::{REQUEST, REQUEST_RETENTION, RequestPhase};
+use farshore_testudo_api::operation::{DisasterOperationSpec, OperationState};
 use farshore_testudo_api::points::KeepPoint;
 use farshore_testudo_api::{DisasterInstance, DisasterOperation};
 use serde_json::json;
@@ -12,6 +12,7 @@ use super::context::Context;
 use super::points;
 use super::proposal::{Blocker, Proposal, Write};
 use super::request;
+use crate::action::Action;
 use crate::points::{DELETED, RAMEN, Workload};
 
 #[derive(Clone, Debug)]
@@ -43,7 +44,7 @@ fn fill(cx: &Context, asked: &TakePoint, proposal: &mut Proposal) -> Result<(), 
     let (step, write) = match &workload {
         Workload::ProtectionGroup(group) => {
             let deleted = || Blocker::invalid("name", DELETED);
-            snapshots(cx, asked, group.object.as_ref().ok_or_else(deleted)?)
+            snapshots(cx, asked, group.object.as_ref().ok_or_else(deleted)?)?
         }
         Workload::DisasterInstance(instance) => sync(cx, asked, instance)?,
         Workload::Application => return Err(Blocker::invalid("kind", RAMEN)),
@@ -57,10 +58,22 @@ fn fill(cx: &Context, asked: &TakePoint, proposal: &mut Proposal) -> Result<(), 
     Ok(())
 }
 
-fn snapshots(cx: &Context, asked: &TakePoint, group: &ProtectionGroup) -> (String, Write) {
+fn snapshots(
+    cx: &Context,
+    asked: &TakePoint,
+    group: &ProtectionGroup,
+) -> Result<(String, Write), Blocker> {
+    let is_taking = |name: &str| {
+        let mut answers = group
+            .status
+            .iter()
+            .flat_map(|status| &status.requested_point);
+        answers.any(|answer| answer.name == name && answer.phase == RequestPhase::Taking)
+    };
     let (step, name) = match unfinished(group, asked) {
+        Some(name) if is_taking(name) => return Err(has_begun(asked, &format!("Point {name}"))),
         Some(name) => (
-            format!("Wait for point {name}, which is being taken."),
+            format!("Wait for point {name}, which was requested already."),
             name.to_owned(),
         ),
         None => (
@@ -70,7 +83,16 @@ fn snapshots(cx: &Context, asked: &TakePoint, group: &ProtectionGroup) -> (Strin
     };
     let mut patch = request::same(group, json!({}));
     patch["metadata"]["annotations"] = json!({ REQUEST: name, REQUEST_RETENTION: asked.keep });
-    (step, Write::Patch(patch))
+    Ok((step, Write::Patch(patch)))
+}
+
+/// A request is joined only before it takes its data. Afterwards its point could lack what was written before this request.
+fn has_begun(asked: &TakePoint, name: &str) -> Blocker {
+    let why = format!(
+        "{name} is being taken, and may lack the latest writes. Repeat this when it has ended."
+    );
+    let id = asked.id.clone();
+    Blocker::conflict(why).then(Action::Points { id })
 }
 
 /// The name of an equal request that has not ended. A group has one request at a time, so a new one would replace it.
@@ -107,5 +129,15 @@ fn sync(
     let spec = DisasterOperationSpec::take_point(name, KeepPoint { retention });
     let new =
         request::new::<DisasterOperation>(cx.objects, namespace, (name, "point"), spec.smallest());
-    Ok(("Sync the data and the objects.".into(), Write::Create(new)))
+    let step = match request::running::<DisasterOperation>(cx.objects, namespace, &new["spec"]) {
+        None => "Sync the data and the objects.".into(),
+        Some(equal) => {
+            let point = format!("The point of do/{}", meta::name(&equal.metadata));
+            if equal.state() != OperationState::Pending {
+                return Err(has_begun(asked, &point));
+            }
+            format!("{point} was requested already. Wait for it.")
+        }
+    };
+    Ok((step, Write::Create(new)))
 }

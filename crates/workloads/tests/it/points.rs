@@ -325,19 +325,32 @@ fn the_list_reports_that_points_have_stopped_before_one_is_late() {
     assert!(paused.stopped && paused.message.unwrap().starts_with("No new points"));
 }
 
+fn taken(kind: &str, manifests: &[Value]) -> Proposal {
+    let (id, keep) = (id(kind), None);
+    proposed(manifests, &Intent::TakePoint(TakePoint { id, keep }))
+}
+
 #[test]
-fn a_second_request_for_a_point_joins_the_first_until_that_has_ended() {
-    for (phase, expected) in [("Taking", "first"), ("Failed", "now-20260101-130000")] {
+fn a_request_for_a_point_joins_another_only_before_that_takes_its_data() {
+    let of_group = |phase: &str| {
         let status = json!({"requestedPoint": {"name": "first", "phase": phase, "since": NOW}});
         let mut group = manifest("ProtectionGroup", status);
         group["metadata"]["annotations"] = json!({ REQUEST: "first" });
-        let id = id("ProtectionGroup");
-        let proposal = proposed(&[group], &Intent::TakePoint(TakePoint { id, keep: None }));
-        assert_eq!(
-            written(&proposal)["metadata"]["annotations"][REQUEST],
-            expected
-        );
+        taken("ProtectionGroup", &[group])
+    };
+    for (phase, expected) in [("Pending", "first"), ("Failed", "now-20260101-130000")] {
+        let request = written(&of_group(phase));
+        assert_eq!(request["metadata"]["annotations"][REQUEST], expected);
     }
+    assert!(of_group("Taking").writes.is_empty());
+
+    let mut shop = manifest("DisasterInstance", json!({"recoveryPointsSince": NOW}));
+    shop["spec"]["recoveryPoints"] = json!({});
+    let mut first = written(&taken("DisasterInstance", std::slice::from_ref(&shop)));
+    let second = written(&taken("DisasterInstance", &[shop.clone(), first.clone()]));
+    assert_eq!(second["metadata"]["name"], first["metadata"]["name"]);
+    first["status"] = json!({"state": "Running"});
+    assert!(taken("DisasterInstance", &[shop, first]).writes.is_empty());
 }
 
 fn with_retired_vm() -> Workload {
