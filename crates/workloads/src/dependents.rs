@@ -7,6 +7,7 @@ use farshore_plan_api::run::Phase;
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_site_recovery_api::restore_request::OrphanedPoints;
 use farshore_site_recovery_api::{ProtectionGroup, VmRef};
+use farshore_testudo_api::meta::annotations::DELETE_BACKUPS;
 use farshore_testudo_api::{DisasterGroup, DisasterInstance};
 
 use crate::board::objects::{id, id_of};
@@ -67,6 +68,11 @@ fn points(workload: &Workload) -> Option<String> {
             "The sites keep its {points}, but take no new ones. Run: kubectl dr points pg/{}/{}",
             group.namespace, group.name
         )),
+        Workload::DisasterInstance(instance)
+            if count > 0 && meta::annotation(&instance.metadata, DELETE_BACKUPS) == "true" =>
+        {
+            Some(format!("This deletes its {points}."))
+        }
         Workload::DisasterInstance(_) if count > 0 => Some(format!(
             "The backups of its {points} stay until they expire. A new instance of this name lists them again."
         )),

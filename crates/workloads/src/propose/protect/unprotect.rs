@@ -11,6 +11,7 @@ use farshore_site_recovery_core::admission::protection_request::{
 };
 use farshore_site_recovery_core::protection::unprotect::turn::AT_ONCE;
 use farshore_testudo_api::DisasterInstance;
+use farshore_testudo_api::meta::annotations::DELETE_BACKUPS;
 use serde_json::{Value, json};
 
 use super::group;
@@ -136,8 +137,7 @@ pub(in crate::propose) fn propose(cx: &Context, id: &str) -> Proposal {
     let name = cx.reference(id);
     let mut proposal = Proposal::new(id, format!("Stop protecting {name}"));
     if let Some(instance) = cx.objects.by_id::<DisasterInstance>(id) {
-        let step = "Delete the instance. The application, its standby and its backups stay.";
-        proposal.steps.push(step.into());
+        add_backups(instance, &mut proposal);
         let lost = cx
             .subject(id)
             .map(|subject| cx.board.unreachable(&subject.pair));
@@ -167,6 +167,20 @@ pub(in crate::propose) fn propose(cx: &Context, id: &str) -> Proposal {
     proposal
 }
 
+/// An annotation, which may have been set long ago, decides whether the backups go with the instance.
+fn add_backups(instance: &DisasterInstance, proposal: &mut Proposal) {
+    if meta::annotation(&instance.metadata, DELETE_BACKUPS) != "true" {
+        let step = "Delete the instance. The application, its standby and its backups stay.";
+        return proposal.steps.push(step.into());
+    }
+    let step = "Delete the instance and its backups. The application and its standby stay.";
+    proposal.steps.push(step.into());
+    proposal.data_at_risk.push(format!(
+        "All its backups and recovery points are deleted for good. To keep them, first remove its annotation {DELETE_BACKUPS}."
+    ));
+    proposal.destructive = true;
+}
+
 /// The hub keeps what may be the last copy.
 fn lost_primary(drpc: &DRPlacementControl) -> Option<String> {
     let (available, cluster) = (drpc.condition(AVAILABLE)?, drpc.placed_on()?);
@@ -193,6 +207,18 @@ mod tests {
         let mut drpc = json!({"metadata": {"name": "shop"}, "spec": spec, "status": status});
         drpc["status"]["conditions"] = json!([{"type": type_, "status": truth, "reason": "Any", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
         serde_json::from_value(drpc).unwrap()
+    }
+
+    #[test]
+    fn the_backups_are_at_risk_only_if_the_instance_is_annotated_to_delete_them() {
+        for (value, is_at_risk) in [("true", true), ("false", false)] {
+            let instance = json!({"metadata": {"annotations": {DELETE_BACKUPS: value}}, "spec": {"config": "pair"}});
+            let mut proposal = Proposal::default();
+            add_backups(&serde_json::from_value(instance).unwrap(), &mut proposal);
+            assert_eq!(proposal.destructive, is_at_risk);
+            assert_eq!(proposal.data_at_risk.is_empty(), !is_at_risk);
+            assert_eq!(proposal.steps[0].contains("backups stay"), !is_at_risk);
+        }
     }
 
     #[test]
