@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use farshore_common::{object, words};
 use farshore_workloads::board::HubObjects;
-use farshore_workloads::board::rows::Engine;
+use farshore_workloads::board::rows::{Engine, Gap, GapCause};
 use farshore_workloads::sources::Source;
 use futures::future::join_all;
 use kube::Resource;
@@ -155,6 +155,18 @@ impl Resources {
     }
 
     fn miss(&mut self, source: &Source, cause: String, forbidden: bool) {
+        // A failover warns of the plans that it may bypass.
+        if source.resource.kind == "RecoveryPlan" {
+            self.objects.plan_gaps.push(Gap {
+                id: source.resource.plural.clone(),
+                cause: if forbidden {
+                    GapCause::Forbidden
+                } else {
+                    GapCause::Unreadable
+                },
+                message: cause.clone(),
+            });
+        }
         self.unread.push(Unread {
             kind: source.resource.plural.clone(),
             cause,

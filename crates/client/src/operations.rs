@@ -219,6 +219,9 @@ impl Sender<'_> {
     async fn send_one(self, write: &Write, query: &str) -> kube::Result<Sent> {
         let mut object = with_requester(write.object(), self.user);
         let effect = match write {
+            Write::Create(_) if object["metadata"]["uid"].is_string() => {
+                return self.join(&object).await;
+            }
             Write::Create(_) => return self.create(object, query).await,
             Write::Patch(_) => {
                 object = rest::patch(self.hub, &(rest::path_of(&object) + query), &object).await?;
@@ -232,6 +235,21 @@ impl Sender<'_> {
             }
         };
         Ok(Sent { object, effect })
+    }
+
+    /// The user has agreed to no new request, so none is made if this one has ended meanwhile. Joining takes the same permission.
+    async fn join(self, running: &Value) -> kube::Result<Sent> {
+        let tried = request::for_dry_run(running);
+        if let Err(error) = rest::warnings(self.hub, &rest::collection_of(&tried), &tried).await
+            && classify(&error, "").0 == Rejection::Forbidden
+        {
+            return Err(error);
+        }
+        let object = rest::get(self.hub, &rest::path_of(running)).await?;
+        Ok(Sent {
+            object,
+            effect: Effect::Joined,
+        })
     }
 
     async fn create(self, mut new: Value, query: &str) -> kube::Result<Sent> {

@@ -41,7 +41,11 @@ pub(super) fn mode(asked: &Failover) -> Mode {
 /// Whether the plan with this id has had its run since a site was lost. What that has left behind is named to start without it.
 pub(super) fn has_had_its_run(cx: &Context, asked: &Failover, plan: &str) -> bool {
     let mut tried = cx.board.outages.iter().flat_map(|outage| &outage.failovers);
-    asked.unplanned && asked.from.is_none() && tried.any(|failover| failover.id == plan)
+    // Without force, a repeated request joins the run, and does not pass its approvals.
+    let has_ended = |id: &str| cx.board.runs.iter().any(|run| run.id == id && run.ended);
+    asked.unplanned
+        && asked.from.is_none()
+        && tried.any(|failover| failover.id == plan && (asked.force || has_ended(&failover.record)))
 }
 
 /// None if the workload fails over by itself. Some VMs of a group always do, and so does all while the plan operator is down.
@@ -66,8 +70,8 @@ pub fn covering_plan(cx: &Context, asked: &Failover) -> Option<CoveringPlan> {
         let failover = Failover {
             id: id_of(plan),
             to: Some(target.clone()),
-            // Only a failback gives an instance the standby that it needs to return. As an action, it has no force.
-            failback: is_home && !asked.unplanned && !asked.force,
+            // Only a failback gives an instance the standby that it needs to return. The console's has no force.
+            failback: is_home && !asked.unplanned && (asked.failback || !asked.force),
             ..asked.clone()
         };
         let mut leaving = covered(cx.objects, plan, mode(&failover));
@@ -116,7 +120,11 @@ pub fn new_run(cx: &Context, asked: &Failover) -> NewRun {
     let row = cx.board.plans.iter().find(|row| row.id == asked.id);
     let mut to = asked.to.clone();
     if to.is_none() && !asked.failback {
-        to = row.and_then(|row| row.target_cluster.clone());
+        // Once a run has brought the workloads over, the plan's standby is the site that they have left.
+        let mut runs = cx.board.runs.iter();
+        let open = runs.find(|run| run.plan == asked.id && !run.ended && run.mode == mode(asked));
+        let open = open.and_then(|run| run.target_cluster.clone());
+        to = open.or_else(|| row?.target_cluster.clone());
     }
     NewRun {
         to,
@@ -312,6 +320,9 @@ pub fn bypassed_plans(cx: &Context, ids: &[String], mode: Mode) -> Vec<String> {
             );
         }
         warnings.push(warning);
+    }
+    if !cx.board.plan_gaps.is_empty() {
+        warnings.push(format!("Not all recovery plans can be read. This {verb} the workload without any plan that you cannot see."));
     }
     warnings
 }

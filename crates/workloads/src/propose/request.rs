@@ -24,6 +24,15 @@ const STEM: usize = 63 - SUFFIX - 1;
 /// The fields of a spec that do not change what is asked for.
 const INCIDENTAL: [&str; 4] = ["reason", "requestedBy", "approvals", "paused"];
 
+/// The fields of a spec that name what it is for.
+const WORKLOAD: [&str; 5] = [
+    "protectionGroupRef",
+    "instanceName",
+    "groupName",
+    "drpcName",
+    "planRef",
+];
+
 /// A kind whose objects each ask for one operation.
 pub trait Request: Resource<DynamicType = ()> + Serialize + DeserializeOwned + 'static {
     fn has_ended(&self) -> bool;
@@ -69,7 +78,7 @@ pub fn same<K: Resource<DynamicType = ()>>(object: &K, spec: Value) -> Value {
 }
 
 /// A new request, named such as `shop-drill-x7k2p` for the `subject` shop and `what` drill. If an equal request is running, it
-/// gets that one's name.
+/// gets that one's name and UID, and is never created.
 pub fn new<K: Request>(
     objects: &HubObjects,
     namespace: &str,
@@ -88,35 +97,71 @@ pub fn replacing<K: Request>(
     replaced: &[String],
 ) -> Value {
     let is_replaced = |other: &K| replaced.contains(&other.name_any());
-    let name = match running::<K>(objects, namespace, spec) {
-        Some(equal) if !is_replaced(equal) => equal.name_any(),
-        _ => {
-            let prefix = prefix(subject, what);
-            let earlier = objects.within::<K>(namespace).filter(|other| {
-                other.name_any().starts_with(&prefix) && (is_finished(*other) || is_replaced(other))
-            });
-            let mut earlier = Vec::from_iter(earlier.map(ResourceExt::uid));
-            earlier.sort();
-            prefix + &suffix(&json!([essence(spec), earlier]))
-        }
-    };
+    if let Some(equal) = running::<K>(objects, namespace, spec).filter(|equal| !is_replaced(equal))
+    {
+        return same(equal, spec.clone());
+    }
+    let prefix = prefix(subject, what);
+    let superseded = Vec::from_iter(
+        open_and_equal::<K>(objects, namespace, spec)
+            .into_iter()
+            .map(ResourceExt::name_any),
+    );
+    let earlier = objects.within::<K>(namespace).filter(|other| {
+        let name = other.name_any();
+        name.starts_with(&prefix)
+            && (is_finished(*other) || superseded.contains(&name) || is_replaced(other))
+    });
+    let mut earlier = Vec::from_iter(earlier.map(ResourceExt::uid));
+    earlier.sort();
+    let name = prefix + &suffix(&json!([essence(spec), earlier]));
     manifest::<K>(
         json!({ "namespace": namespace, "name": name }),
         spec.clone(),
     )
 }
 
-/// The request that asks for the same as this spec, and is not over.
+/// The request that asks for the same as this spec, is not over, and has no other for its workload after it. That other one
+/// may undo it.
 pub fn running<'a, K: Request>(
     objects: &'a HubObjects,
     namespace: &'a str,
     spec: &Value,
 ) -> Option<&'a K> {
+    let equal = open_and_equal::<K>(objects, namespace, spec);
+    let newest = *equal
+        .iter()
+        .max_by_key(|request| request.creation_timestamp())?;
+    // Creation times have whole seconds, so one of the same second may be later.
+    let is_later = |other: &K| {
+        other.creation_timestamp() >= newest.creation_timestamp()
+            && !is_finished(other)
+            && equal
+                .iter()
+                .all(|request| request.name_any() != other.name_any())
+            && {
+                let other = json!(other);
+                WORKLOAD
+                    .iter()
+                    .all(|field| other["spec"][field] == spec[field])
+            }
+    };
+    (!objects.within::<K>(namespace).any(is_later)).then_some(newest)
+}
+
+fn open_and_equal<'a, K: Request>(
+    objects: &'a HubObjects,
+    namespace: &'a str,
+    spec: &Value,
+) -> Vec<&'a K> {
     // Its type fills in the defaults.
-    let asked: K = serde_json::from_value(manifest::<K>(json!({}), spec.clone())).ok()?;
+    let Ok(asked) = serde_json::from_value::<K>(manifest::<K>(json!({}), spec.clone())) else {
+        return Vec::new();
+    };
     let asked = essence(&json!(asked)["spec"]);
-    let mut all = objects.within::<K>(namespace);
-    all.find(|other| !is_finished(*other) && essence(&json!(other)["spec"]) == asked)
+    let all = objects.within::<K>(namespace);
+    all.filter(|other| !is_finished(*other) && essence(&json!(other)["spec"]) == asked)
+        .collect()
 }
 
 fn is_finished<K: Request>(request: &K) -> bool {
@@ -176,6 +221,7 @@ pub fn for_dry_run(new: &Value) -> Value {
     if is_over(new).is_some() && new["metadata"]["name"].is_string() {
         tried["metadata"]["generateName"] = without_suffix(new).into();
         tried["metadata"]["name"].take();
+        tried["metadata"]["uid"].take();
     }
     tried
 }

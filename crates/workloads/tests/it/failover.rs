@@ -294,6 +294,39 @@ fn an_unplanned_run_goes_by_the_forecast_of_each_group_and_makes_no_dry_run_for_
 }
 
 #[test]
+fn a_repeated_failover_joins_the_run_that_waits() {
+    let mut all = vec![
+        config_without("east"),
+        instance("shop"),
+        plan("night", "shop"),
+    ];
+    let mut run = written(&proposed(&all, unplanned(SHOP))).clone();
+    run["metadata"]["uid"] = json!("first");
+    run["status"] = json!({"phase": "WaitingForApproval", "targetCluster": "west"});
+    all.push(run);
+    assert_eq!(proposed(&all, unplanned(SHOP)).subject, PLAN);
+    all[2]["status"]["targetCluster"] = json!("east");
+    let again = proposed(&all, unplanned(PLAN));
+    assert_eq!(written(&again)["metadata"]["uid"], "first");
+}
+
+#[test]
+fn a_request_joins_none_that_a_later_one_undoes() {
+    let mut all = group("shop", 1);
+    for (second, target) in [(1, "west"), (2, "east")] {
+        let mut request = written(&proposed(&all, to(target, planned(GROUP)))).clone();
+        request["metadata"]["uid"] = json!(target);
+        request["metadata"]["creationTimestamp"] = json!(format!("2026-01-01T00:00:0{second}Z"));
+        all.push(request);
+    }
+    let metadata =
+        |target| written(&proposed(&all, to(target, planned(GROUP))))["metadata"].clone();
+    assert_eq!(metadata("east")["uid"], "east");
+    let third = metadata("west");
+    assert!(third["uid"].is_null() && third["name"] != all[4]["metadata"]["name"]);
+}
+
+#[test]
 fn a_plan_whose_steps_have_not_followed_its_workloads_can_be_finished() {
     let mut night = plan("night", "shop");
     let job = json!({"name": "job", "job": {"template": {"spec": {"template": {"spec": {"containers": []}}}}}});

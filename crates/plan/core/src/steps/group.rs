@@ -161,6 +161,10 @@ fn manifest(
     for (name, value) in of_point {
         request["metadata"]["annotations"][name] = value.into();
     }
+    // Without it, a later failback of the group would undo this one.
+    if cx.scope.mode == Mode::Failback {
+        request["metadata"]["annotations"][annotations::FAILBACK] = "true".into();
+    }
     // A user who has given consent has taken the decision from the witness.
     if !task.forced
         && let Some(term) = automatic::term(cx.run, &cx.scope, cx.step)

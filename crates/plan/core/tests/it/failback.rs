@@ -84,6 +84,21 @@ fn creates_run(world: &World) -> bool {
 }
 
 #[test]
+fn a_failback_marks_the_request_of_a_group() {
+    let mut world = World::new([step("db", &[], db())]);
+    world.put(
+        "hub ProtectionGroup dr/db",
+        json!({ "status": { "activeCluster": "west" } }),
+    );
+    world.start("Failback");
+    let annotations = &world.only("FailoverRequest")["metadata"]["annotations"];
+    assert_eq!(
+        annotations[farshore_site_recovery_api::meta::annotations::FAILBACK],
+        "true"
+    );
+}
+
+#[test]
 fn only_a_completed_restore_that_asks_and_has_moved_a_workload_fails_back() {
     for (site, asks, end, returns) in [
         ("east", true, "Completed", true),
