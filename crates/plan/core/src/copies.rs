@@ -21,7 +21,8 @@ use crate::facts::{Command, Facts, Key, PLAN, Query, Settings};
 use crate::migrate::{STEPS, UnsignedCopy};
 use crate::sites;
 
-const SLOT: Slot = Slot {
+/// Where a ConfigMap has a plan's copy.
+pub const SLOT: Slot = Slot {
     body: Body::Data("plan.json"),
     saved_at: None,
     epoch: None,

@@ -6,6 +6,7 @@ mod hub;
 mod kinds;
 mod namespaces;
 mod objects;
+mod other_hub;
 mod points;
 mod read;
 mod removal;
@@ -121,10 +122,20 @@ impl Args {
             keeps_points: self.keep_points,
         };
         let (mut removal, mut is_all_ours) = (Removal::default(), true);
+        let mut own_sites = Vec::new();
+        for (site, uid) in &scope.sites {
+            match other_hub::evidence(&scope, site).await? {
+                Some(why) => removal.keep(
+                    site,
+                    format!("Everything, because another hub manages this cluster: {why}."),
+                ),
+                None => own_sites.push((*site, uid.as_str())),
+            }
+        }
         for component in &scope.components {
             let on_hub = Box::pin(hub::plan(&scope, *component, &mut removal)).await?;
             is_all_ours &= on_hub.is_ours;
-            for (site, uid) in &scope.sites {
+            for (site, uid) in &own_sites {
                 Box::pin(site::plan(&scope, &on_hub, site, uid, &mut removal)).await?;
             }
         }

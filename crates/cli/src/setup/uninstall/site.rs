@@ -17,13 +17,12 @@ use super::super::stand_in;
 use super::super::zone::{MONITORING, POINTS};
 use super::hub::OnHub;
 use super::objects::Level;
-use super::read::{self, CONFIG_MAP, DEPLOYMENT, NAMESPACE, RBAC, SECRET, Scope};
+use super::read::{self, DEPLOYMENT, NAMESPACE, RBAC, SECRET, Scope};
 use super::removal::{Removal, Stage, marked, title};
 use super::{namespaces, objects, points, secrets, velero};
 use crate::install::component::{Component, RAMEN_SITE};
 use crate::install::site::Site;
 use crate::tsrctl::account::{self, ZONE_ACCOUNT};
-use crate::tsrctl::probe;
 
 const ACCOUNT: read::Kind<'static> = ("v1", "ServiceAccount");
 /// The annotation with the account of a token's Secret.
@@ -38,14 +37,6 @@ pub async fn plan<'a>(
 ) -> anyhow::Result<()> {
     let component = on_hub.component;
     let is_managed = on_hub.manages(site, uid);
-    if !is_managed && let Some(evidence) = other_hub(component, site).await? {
-        removal.block(format!(
-            "Another hub manages {} on cluster {}: {evidence}. Select that hub with --context. If it is lost, rebuild it first. Run: kubectl dr recover --help",
-            component.name(),
-            site.place.name
-        ));
-        return Ok(());
-    }
     for secret in read::list(site, SECRET, "", &marked(component.name())).await? {
         removal.delete(site, Stage::Credentials, secret);
     }
@@ -67,33 +58,6 @@ pub async fn plan<'a>(
         }
         Component::Console => Ok(()),
     }
-}
-
-/// What shows that a hub uses the site. Each goes with that hub's object for the site.
-async fn other_hub(component: Component, site: &Site) -> anyhow::Result<Option<String>> {
-    let found = match component {
-        Component::SiteRecovery => {
-            let claim = probe::claim(&site.cluster).await;
-            let zone = claim.map_err(|error| site.cluster.failed(error))?;
-            return Ok((!zone.is_empty()).then(|| format!("zone {zone} has claimed it")));
-        }
-        Component::Testudo => {
-            read::named(site, CONFIG_MAP, "", farshore_testudo_api::hub_copy::INDEX).await?
-        }
-        Component::Ramen => {
-            // RamenDR has such an object too, which stays with it.
-            if objects::ramendr(site, component).await?.is_some() {
-                return Ok(None);
-            }
-            read::list(site, (RAMEN_SITE.api, "DRClusterConfig"), "", "").await?
-        }
-        Component::Plans => {
-            let copies = format!("labelSelector={}", farshore_plan_api::COPY);
-            read::list(site, CONFIG_MAP, PLANS_ACCOUNT.namespace, &copies).await?
-        }
-        Component::Console => Vec::new(),
-    };
-    Ok(found.first().map(|it| format!("it has {}", title(it))))
 }
 
 /// The zone's deletion removes its chart. This is the rest.

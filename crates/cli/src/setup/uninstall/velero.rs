@@ -11,6 +11,7 @@ use farshore_testudo_core::velero_install::manifests::{ACCOUNT, CRD_JOB, PULL_SE
 use serde_json::Value;
 
 use super::super::access::{TESTUDO_ACCOUNT, VELERO_NAMESPACE};
+use super::objects;
 use super::read::{self, DEPLOYMENT, RBAC, SECRET, Scope};
 use super::removal::{Removal, Stage, title};
 use super::secrets::{delete_unless_owned, ramen_keys};
@@ -67,7 +68,9 @@ async fn plan_installed<'a>(
     }
     let mut users = read::list(site, (VELERO_API, "BackupStorageLocation"), home, "").await?;
     users.retain(|it| label(it, STORAGE_REPOSITORY).is_empty());
-    if !scope.components.contains(&Component::Ramen) {
+    users.extend(objects::ramendr(site, Component::Ramen).await?);
+    let ramen = objects::installation(site, RAMEN_SITE).await?;
+    if !scope.components.contains(&Component::Ramen) || ramen.other_installer.is_some() {
         users.extend(read::list(site, DEPLOYMENT, "", &RAMEN_SITE.query()).await?);
     }
     if let Some(user) = users.first() {
