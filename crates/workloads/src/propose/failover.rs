@@ -12,7 +12,7 @@ use farshore_testudo_api::operation::OperationType;
 use super::run::{self, NewRun};
 pub use super::workload::Failover;
 use super::workload::instance::{self, Operate};
-use super::workload::{self, family, kind_of};
+use super::workload::{self, family, kind_of, lost_source};
 use super::{Blocker, BlockerKind, Context, Proposal};
 use crate::board::kind::Kind;
 use crate::board::objects::id_of;
@@ -144,9 +144,6 @@ fn of_plan(cx: &Context, asked: &Failover) -> Proposal {
         let warning = "Queueing and the timeout do not apply to a plan's workloads.";
         proposal.warnings.push(warning.into());
     }
-    if let Some(blocker) = lost_source(cx, asked, new.to.as_deref()) {
-        proposal.blockers.insert(0, blocker);
-    }
     proposal
 }
 
@@ -221,30 +218,6 @@ fn check_admission(cx: &Context, proposal: &mut Proposal) {
     {
         proposal.blockers.push(refusal);
     }
-}
-
-/// Refuses a planned failover from a lost site. The engines notice a loss at different times, so the report of any counts.
-fn lost_source(cx: &Context, asked: &Failover, target: Option<&str>) -> Option<Blocker> {
-    if asked.unplanned || asked.skip_preview {
-        return None;
-    }
-    let own = family(cx, &asked.id);
-    let outage = cx.board.outages.iter().find(|outage| {
-        let mut recoveries = outage.recoveries.iter();
-        Some(outage.id.as_str()) != target
-            && recoveries.any(|recovery| {
-                recovery.id == asked.id || own.iter().any(|id| recovery.workloads.contains(id))
-            })
-    })?;
-    let why = format!(
-        "Cluster {} is unreachable. If it is lost, the operation must be unplanned (forced).",
-        outage.id
-    );
-    let unplanned = Failover {
-        unplanned: true,
-        ..asked.clone()
-    };
-    Some(Blocker::conflict(why).then(unplanned.action()))
 }
 
 /// What the planned failover would not lose is of no use to know, so this has the loss of the unplanned one.

@@ -13,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::workload::not_found;
+use super::workload::{Failover, lost_source, not_found};
 use super::{Blocker, BlockerKind, Context, Proposal, Write, request};
 use crate::action::Action;
 use crate::assess::restore::NO_UNDO_POINTS;
@@ -113,6 +113,18 @@ pub fn preview(cx: &Context, asked: &NewRun) -> (Option<Preview>, Proposal) {
     add_steps(&mut proposal, &found, asked.detailed);
     describe(cx, &mut proposal, plan, &found);
     proposal.warnings.extend(engine_warnings);
+    let planned = Failover {
+        id: asked.id.clone(),
+        to: Some(found.target_cluster.clone()),
+        skip_preview: asked.skip_preview,
+        ..Failover::default()
+    };
+    if asked.mode.is_planned()
+        && running.is_none()
+        && let Some(blocker) = lost_source(cx, &planned, planned.to.as_deref())
+    {
+        proposal.blockers.insert(0, blocker);
+    }
     if asked.skip_preview {
         proposal.overrule_forecasts();
     }

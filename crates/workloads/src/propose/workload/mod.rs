@@ -107,6 +107,30 @@ pub(super) fn propose(cx: &Context, asked: &Failover, target: &str) -> Proposal 
     }
 }
 
+/// Refuses a planned failover from a lost site. The engines notice a loss at different times, so the report of any counts.
+pub(super) fn lost_source(cx: &Context, asked: &Failover, target: Option<&str>) -> Option<Blocker> {
+    if asked.unplanned || asked.skip_preview {
+        return None;
+    }
+    let own = family(cx, &asked.id);
+    let outage = cx.board.outages.iter().find(|outage| {
+        let mut recoveries = outage.recoveries.iter();
+        Some(outage.id.as_str()) != target
+            && recoveries.any(|recovery| {
+                recovery.id == asked.id || own.iter().any(|id| recovery.workloads.contains(id))
+            })
+    })?;
+    let why = format!(
+        "Cluster {} is unreachable. If it is lost, the operation must be unplanned (forced).",
+        outage.id
+    );
+    let unplanned = Failover {
+        unplanned: true,
+        ..asked.clone()
+    };
+    Some(Blocker::conflict(why).then(unplanned.action()))
+}
+
 /// The target of a failback, for a workload that began on `home` and is now on `active`.
 fn way_back(
     cx: &Context,
