@@ -7,8 +7,8 @@ use farshore_plan_api::run::Phase;
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_site_recovery_api::restore_request::OrphanedPoints;
 use farshore_site_recovery_api::{ProtectionGroup, VmRef};
-use farshore_testudo_api::meta::annotations::DELETE_BACKUPS;
 use farshore_testudo_api::{DisasterGroup, DisasterInstance};
+use farshore_testudo_core::app_backup::deletion;
 
 use crate::board::objects::{id, id_of};
 use crate::board::plans::named;
@@ -69,7 +69,7 @@ fn points(workload: &Workload) -> Option<String> {
             group.namespace, group.name
         )),
         Workload::DisasterInstance(instance)
-            if count > 0 && meta::annotation(&instance.metadata, DELETE_BACKUPS) == "true" =>
+            if count > 0 && deletion::has_consent(&instance.metadata) =>
         {
             Some(format!("This deletes its {points}."))
         }

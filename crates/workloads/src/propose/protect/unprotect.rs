@@ -12,11 +12,12 @@ use farshore_site_recovery_core::admission::protection_request::{
 use farshore_site_recovery_core::protection::unprotect::turn::AT_ONCE;
 use farshore_testudo_api::DisasterInstance;
 use farshore_testudo_api::meta::annotations::DELETE_BACKUPS;
+use farshore_testudo_core::app_backup::deletion;
 use serde_json::{Value, json};
 
 use super::group;
 use crate::board::objects::id_of;
-use crate::board::{is_member, probe_of};
+use crate::board::{is_in, is_member, probe_of};
 use crate::git;
 use crate::propose::context::Context;
 use crate::propose::proposal::{Blocker, BlockerKind, Proposal, Write};
@@ -63,6 +64,14 @@ impl UnprotectVms {
         }
         let mut staying = Vec::new();
         for group in groups {
+            if group.spec.rule.is_some()
+                && self.requests.iter().any(|request| is_in(group, request))
+            {
+                proposal.warnings.push(format!(
+                    "Group {} can begin no planned failover or restore while one of its VMs waits for its turn.",
+                    meta::name(&group.metadata)
+                ));
+            }
             match self.members_after(group) {
                 Some(members) => proposal
                     .writes
@@ -169,7 +178,7 @@ pub(in crate::propose) fn propose(cx: &Context, id: &str) -> Proposal {
 
 /// An annotation, which may have been set long ago, decides whether the backups go with the instance.
 fn add_backups(instance: &DisasterInstance, proposal: &mut Proposal) {
-    if meta::annotation(&instance.metadata, DELETE_BACKUPS) != "true" {
+    if !deletion::has_consent(&instance.metadata) {
         let step = "Delete the instance. The application, its standby and its backups stay.";
         return proposal.steps.push(step.into());
     }

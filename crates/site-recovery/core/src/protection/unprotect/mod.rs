@@ -56,7 +56,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     };
     if let Some((reason, told)) = obstacle {
         if reason == condition::WAITING_FOR_TURN {
-            decision.requeue = Some(ctx.seen.removals.pause());
+            decision.requeue = Some(ctx.seen.removals.pause(ctx.seen.is_listed_by_rule));
         }
         let truth = (condition::UNPROTECTED, Truth::False, reason);
         return ctx.wait(decision, truth, told);
