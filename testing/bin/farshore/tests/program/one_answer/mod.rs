@@ -58,8 +58,9 @@ async fn check(cases: Vec<Case>, of_plan: &[&str]) {
                     };
                     assert_eq!(has_failed, *is_failure, "{}: {tool:?}: {status}", case.name);
                 }
-                // A plan names its run as the reason.
-                written["spec"].as_object_mut().unwrap().remove("reason");
+                // A plan names its run as the reason, and each tool gets a new plan.
+                let spec = written["spec"].as_object_mut().unwrap();
+                spec.retain(|field, _| field != "reason" && field != "planUid");
                 specs.push((tool, written["spec"].take()));
             }
         }
