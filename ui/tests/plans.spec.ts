@@ -242,7 +242,7 @@ test("after the loss of a site, the role for the night runs the plan, and finish
   await dialog.locator("[type=submit]").click();
   await steer(page, "Approve");
   await expect(state(page)).toHaveText("Completed");
-  await expect(step(page, "dns/traffic")).toContainText("Completed");
+  await expect(step(page, "dns/traffic")).toContainText("shop.example.com points at west");
   expect(await vmRunsOn("west")).toBe(true);
 });
 
