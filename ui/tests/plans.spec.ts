@@ -237,9 +237,7 @@ test("after the loss of a site, the role for the night runs the plan, and finish
     .getByRole("button", { name: /^Finish/ })
     .click();
   await expect(dialog.getByRole("list")).toContainText("traffic");
-  const name = dialog.getByLabel("Type shop to confirm");
-  if (await name.isVisible()) await name.fill("shop");
-  await dialog.locator("[type=submit]").click();
+  await confirm(page, "Fail over", "shop");
   await steer(page, "Approve");
   await expect(state(page)).toHaveText("Completed");
   await expect(step(page, "dns/traffic")).toContainText("shop.example.com points at west");
