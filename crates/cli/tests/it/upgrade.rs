@@ -244,7 +244,9 @@ const WAITING: &str = "pgctl run status shop --wait --timeout 1s
     pgctl run list
     kubectl dr wait --for protected";
 
+/// Only a check that does not pass has the field `fix`, and at rest all pass.
 const HUB_LOST: &str = "kubectl dr status
+    kubectl dr check --site east --site west
     pgctl --context west recover --from east west --dry-run
     pgctl --context west recover --from east west
     pgctl --context west recover --from east west --yes";
