@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use farshore_common::Seen;
 use farshore_common::object::{items, name, namespace, text};
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, components, labels};
-use farshore_site_recovery_api::names;
 use farshore_site_recovery_core::explain::ClusterObjects;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
@@ -75,8 +74,10 @@ async fn site(site: &Reader<'_>, mut namespaces: BTreeSet<String>) -> Seen<Clust
             )
         });
         site.keep("taints.yaml", taints.collect());
-        agent_leases(site, nodes).await;
     }
+    // They hold the agents' reports.
+    let leases = format!("{LEASES}/namespaces/{WORKLOAD_NAMESPACE}/leases");
+    site.copy_each(&leases).await;
     namespaces.extend(resources.iter().flatten().map(|r| namespace(r).to_owned()));
     namespaces.insert(WORKLOAD_NAMESPACE.into());
     machines(site, &namespaces).await;
@@ -87,18 +88,6 @@ async fn site(site: &Reader<'_>, mut namespaces: BTreeSet<String>) -> Seen<Clust
         }
         _ => Seen::Unknown("its nodes or DRBDResources could not be read".into()),
     }
-}
-
-/// The agents' reports. They are read by name: a zone's credential may not list Leases.
-async fn agent_leases(site: &Reader<'_>, nodes: &[Value]) {
-    let copy = |node| async move {
-        let lease = names::agent_lease(name(node));
-        let url = format!("{LEASES}/namespaces/{WORKLOAD_NAMESPACE}/leases/{lease}");
-        site.copy(&url, &format!("leases/{lease}.yaml")).await;
-    };
-    stream::iter(nodes)
-        .for_each_concurrent(CONCURRENCY, copy)
-        .await;
 }
 
 /// The VMs and their storage.

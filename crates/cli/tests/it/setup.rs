@@ -95,6 +95,10 @@ fn one_command_renews_all_credentials_and_only_from_their_own_cluster(terminal: 
         &terminal.exits(4, "kubectl dr renew --site east"),
         &[command],
     );
+    says(
+        &terminal.does(&format!("{command} --dry-run")),
+        &["2 credentials of ", " on cluster east renewed", "(dry run)"],
+    );
     assert_eq!(versions(terminal), before);
 
     let mut page = Reader::of(terminal, &[RENEWAL]);

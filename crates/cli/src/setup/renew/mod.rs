@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use farshore_common::object;
+use farshore_common::{object, words};
 
 use self::find::{Credentials, Holder};
 use self::slot::{Renewal, Slot};
@@ -46,6 +46,9 @@ pub struct Args {
     /// How long an old token stays valid after the new one is stored; the operators need 10s
     #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = time::duration)]
     grace: Duration,
+    /// Check all credentials, and show which would be renewed
+    #[arg(long)]
+    dry_run: bool,
 }
 
 const EXAMPLES: &str = "Examples:
@@ -89,12 +92,32 @@ pub async fn run(args: Args, access: &Access) -> anyhow::Result<()> {
     renewed.map_err(|error| hub.cluster.failed(error))
 }
 
+fn preview(credentials: &Credentials, method: Method, site: &str) -> String {
+    let revoked = match method {
+        Method::Replace => "",
+        Method::Recreate => ", and all its earlier tokens revoked",
+    };
+    format!(
+        "{} of {} on cluster {site} renewed{revoked} (dry run)",
+        words::count(credentials.slots.len(), "credential"),
+        credentials.account().user()
+    )
+}
+
 impl Args {
     async fn renew(&self, hub: &Site, access: &Access) -> anyhow::Result<()> {
         let sites = site::connect(&self.site, access).await?;
         let mut planned = Vec::new();
         for site in &sites {
             planned.push(Box::pin(self.plan(hub, site)).await?);
+        }
+        if self.dry_run {
+            for (site, accounts) in sites.iter().zip(&planned) {
+                for (credentials, method) in accounts {
+                    output::print(&preview(credentials, *method, &site.place.name))?;
+                }
+            }
+            return Ok(());
         }
         for ((site, flag), accounts) in sites.iter().zip(&self.site).zip(planned) {
             let run = Run {

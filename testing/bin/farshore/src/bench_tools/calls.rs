@@ -83,6 +83,8 @@ const PREVIEWS: &[&str] = &[
     "zone delete metro",
     "recover --from east west --dry-run",
     "install site-recovery --dry-run",
+    "uninstall --site east --site west --dry-run",
+    "renew --site east --force --dry-run",
 ];
 
 /// The first opens the watches that all pages share.

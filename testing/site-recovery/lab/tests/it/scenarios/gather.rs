@@ -74,6 +74,10 @@ async fn gather_only_reads_and_covers_the_hub_and_the_clusters_of_all_zones() {
             }
         }
     }
+    // Leases are listed, so a node costs only the requests for its logs.
+    assert!(files.contains_key("workload/metro/west/leases/drbd-node-agent-west-2.yaml"));
+    let by_name = "/leases/drbd-node-agent-west-2: ";
+    assert!(!files.values().any(|text| text.contains(by_name)));
     let summary = &files["summary.md"];
     assert!(
         summary.contains("- zone second: ") && !summary.contains("- zone metro: "),
