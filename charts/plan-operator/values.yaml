@@ -9,7 +9,7 @@ imagePullSecrets: []
 replicas: 1
 # The pods of probes. The image needs BusyBox. On OpenShift, set runAsUser to "".
 probe:
-  image: busybox:1.36
+  image: docker.io/library/busybox:1.36
   runAsUser: "65534"
 # Log filter, as in RUST_LOG.
 logLevel: info

@@ -47,7 +47,7 @@ spec:
             - name: CHART_VALUES
               value: {{ printf "{\"image\":%s,\"imagePullSecrets\":%s,\"probe\":{\"image\":%s,\"runAsUser\":%s}}" (toJson .Values.image) (toJson .Values.imagePullSecrets) (toJson (.Values.probe).image) (toJson ((.Values.probe).runAsUser | default "")) | quote }}
             - name: PROBE_IMAGE
-              value: {{ (.Values.probe).image | default "busybox:1.36" | quote }}
+              value: {{ (.Values.probe).image | default "docker.io/library/busybox:1.36" | quote }}
             {{- with (.Values.probe).runAsUser }}
             - name: PROBE_USER
               value: {{ . | quote }}

@@ -55,7 +55,7 @@ pub struct Settings {
 impl Default for Settings {
     fn default() -> Self {
         Self {
-            probe_image: "busybox:1.36".into(),
+            probe_image: "docker.io/library/busybox:1.36".into(),
             probe_user: Some(65534),
             values: Value::Null,
             hub: Hub::default(),

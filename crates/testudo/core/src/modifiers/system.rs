@@ -8,7 +8,7 @@ use farshore_testudo_api::restore_policy::{
 use serde_json::json;
 
 /// The image of a trafficless pod, unless the DataSync names another.
-pub(crate) const DEFAULT_IMAGE: &str = "busybox:1.36";
+pub(crate) const DEFAULT_IMAGE: &str = "docker.io/library/busybox:1.36";
 
 pub(super) const LABELS: &str = "/metadata/labels";
 pub(super) const IMAGE: &str = "/spec/containers/0/image";

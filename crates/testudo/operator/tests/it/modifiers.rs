@@ -689,7 +689,7 @@ fn the_pod_that_binds_a_late_claim_is_placed_and_neither_mounts_nor_runs_anythin
     let [container] = &spec["containers"].as_array().unwrap()[..] else {
         panic!("{spec}")
     };
-    assert_eq!(container["image"], "busybox:1.36");
+    assert_eq!(container["image"], "docker.io/library/busybox:1.36");
     assert_eq!(container["volumeMounts"], json!([]));
 }
 

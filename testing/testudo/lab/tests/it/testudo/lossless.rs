@@ -430,9 +430,11 @@ async fn what_would_fail_the_last_sync_is_refused_before_anything_stops() -> Res
     )
     .await?;
 
-    user.apps("east").refuse_image("busybox:1.36", true);
+    user.apps("east")
+        .refuse_image("docker.io/library/busybox:1.36", true);
     refused("failover", lossless(), "ImagePullBackOff").await?;
-    user.apps("east").refuse_image("busybox:1.36", false);
+    user.apps("east")
+        .refuse_image("docker.io/library/busybox:1.36", false);
 
     let quotas = user.objects("east", "ResourceQuota", "shop");
     quotas
@@ -720,13 +722,15 @@ async fn a_source_pod_that_does_not_start_early_delays_the_stop_and_not_the_last
     let user = protected_db().await?;
     let name = user.begin("shop", "failover", lossless()).await?;
     reaches(&user, &name, "FinalSync").await?;
-    user.apps("east").refuse_image("busybox:1.36", true);
+    user.apps("east")
+        .refuse_image("docker.io/library/busybox:1.36", true);
     reaches(&user, &name, "ScaleDownSource").await?;
     pass(20).await;
     assert!(has_source_pod(&user).await?);
     assert_eq!(user.places("shop"), ["east"]);
     reaches(&user, &name, "Sync").await?;
-    user.apps("east").refuse_image("busybox:1.36", false);
+    user.apps("east")
+        .refuse_image("docker.io/library/busybox:1.36", false);
     let status = user.ended(&name).await?;
     assert_eq!(verdict(&status), "True", "{status}");
     let time = |of, field| text(&step(&status, of)[field]).parse::<Timestamp>();
@@ -759,7 +763,8 @@ async fn a_search_that_does_not_end_is_named_and_does_not_keep_the_application_d
 {
     let user = protected_db().await?;
     let name = in_last_backup(&user, json!({})).await?;
-    user.apps("east").refuse_image("busybox:1.36", true);
+    user.apps("east")
+        .refuse_image("docker.io/library/busybox:1.36", true);
     hold_backups(&user, false);
     let status = user.ended(&name).await?;
     assert_eq!(
@@ -797,7 +802,8 @@ async fn a_source_pod_never_mounts_a_volume_in_use_on_another_node() -> Result<(
 async fn a_search_whose_pod_is_evicted_begins_again() -> Result<()> {
     let user = protected_db().await?;
     let name = in_last_backup(&user, json!({})).await?;
-    user.apps("east").refuse_image("busybox:1.36", true);
+    user.apps("east")
+        .refuse_image("docker.io/library/busybox:1.36", true);
     hold_backups(&user, false);
     let pods = || user.objects("east", "Pod", "shop");
     let scanner = "scan-last-sync-data-db-0";
@@ -807,7 +813,8 @@ async fn a_search_whose_pod_is_evicted_begins_again() -> Result<()> {
     let evicted = json!({"phase": "Failed", "reason": "Evicted"});
     pods().patch_status(&pod, evicted).await?;
     pass(1).await;
-    user.apps("east").refuse_image("busybox:1.36", false);
+    user.apps("east")
+        .refuse_image("docker.io/library/busybox:1.36", false);
     assert_eq!(verdict(&user.ended(&name).await?), "True");
     Ok(())
 }

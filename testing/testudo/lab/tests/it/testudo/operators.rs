@@ -127,12 +127,14 @@ async fn a_database_that_a_rule_stops_gets_its_data_first_in_a_drill_and_is_name
         .await?;
     user.operate("shop", "synconce", json!({})).await?;
     // The data cannot arrive until the pull secret has.
-    user.apps("west").refuse_image("busybox:1.36", true);
+    user.apps("west")
+        .refuse_image("docker.io/library/busybox:1.36", true);
     let registry = async {
         let found = user
             .until_object(secrets("west", "copy"), "registry", &Value::is_object)
             .await;
-        user.apps("west").refuse_image("busybox:1.36", false);
+        user.apps("west")
+            .refuse_image("docker.io/library/busybox:1.36", false);
         found
     };
     tokio::try_join!(drill(&user, "pg"), registry)?;

@@ -414,7 +414,8 @@ async fn the_pods_of_a_restore_in_a_full_quota_raise_no_alarm() -> Result<()> {
     assert_eq!(before["status"], "True", "{before}");
 
     // Its pods stay until their image is there.
-    user.apps("west").refuse_image("busybox:1.36", true);
+    user.apps("west")
+        .refuse_image("docker.io/library/busybox:1.36", true);
     let trigger = json!({"trigger": {"manual": user.lab.clock.now()}});
     user.change("DataSync", "dr-ds-shop", trigger).await?;
     pass(150).await;
@@ -423,7 +424,8 @@ async fn the_pods_of_a_restore_in_a_full_quota_raise_no_alarm() -> Result<()> {
     assert_eq!(during["reason"], "StandbyUpdating", "{during}");
     let events = user.hub("Event").list("").await?;
     assert!(events.iter().all(|it| it["reason"] != "StandbyIncomplete"));
-    user.apps("west").refuse_image("busybox:1.36", false);
+    user.apps("west")
+        .refuse_image("docker.io/library/busybox:1.36", false);
     user.in_state("DataSync", "dr-ds-shop", "Ready").await?;
     user.operate("shop", "failover", json!({})).await?;
     Ok(())

@@ -42,7 +42,8 @@ async fn nothing_is_left(user: &User, volumes: usize) -> Result<()> {
 
 /// Starts a run whose pods cannot start, and returns when it has a clone.
 async fn stuck_with_clone(user: &User) -> Result<()> {
-    user.apps("east").refuse_image("busybox:1.36", true);
+    user.apps("east")
+        .refuse_image("docker.io/library/busybox:1.36", true);
     let trigger = json!({"trigger": {"manual": "2030-01-01T00:00:00Z"}});
     user.change("DataSync", SYNC, trigger).await?;
     until("the pod of a clone", async || {
@@ -99,7 +100,8 @@ async fn local_retained_and_unused_volumes_arrive_as_they_were_at_their_snapshot
     let at_snapshot = user.files("east", "shop");
     stuck_with_clone(&user).await?;
     write("after")?;
-    user.apps("east").refuse_image("busybox:1.36", false);
+    user.apps("east")
+        .refuse_image("docker.io/library/busybox:1.36", false);
     user.in_state("DataSync", SYNC, "Ready").await?;
     assert_eq!(user.files("west", "shop"), at_snapshot);
 

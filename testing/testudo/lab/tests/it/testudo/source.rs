@@ -441,7 +441,7 @@ fn no_controller_adopts_or_deletes_the_temporary_pod() {
 fn the_temporary_pod_sleeps_in_busybox_in_place_of_the_application() {
     has(
         &temporary_pod()["spec"]["containers"][0],
-        json!({"image": "busybox:1.36", "command": ["sleep", "3600"]}),
+        json!({"image": "docker.io/library/busybox:1.36", "command": ["sleep", "3600"]}),
     );
     assert!(!temporary_pod()["spec"].to_string().contains("lab-writer"));
 }

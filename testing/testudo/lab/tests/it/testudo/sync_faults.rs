@@ -136,11 +136,12 @@ async fn each_failure_of_velero_is_named_and_tears_the_standby_only_if_it_wrote(
         mend(&user, cluster);
         arrives(&user).await;
     }
-    user.apps("west").refuse_image("busybox:1.36", true);
+    user.apps("west")
+        .refuse_image("docker.io/library/busybox:1.36", true);
     says(
         &run(&user).await,
         "TrafficlessPodImagePullFailed",
-        "busybox:1.36",
+        "docker.io/library/busybox:1.36",
     );
     user.change(
         "DataSync",
