@@ -75,6 +75,13 @@ fn is_replicated(request: &ProtectionRequest) -> bool {
     matches!(phase, Some(Protected | Degraded | FailingOver))
 }
 
+/// Whether a deleted request only waits for other VMs to restart. That can take hours, so its group's failovers include it.
+fn waits_to_be_unprotected(request: &ProtectionRequest) -> bool {
+    use farshore_site_recovery_api::conditions::request::{UNPROTECTED, WAITING_FOR_TURN};
+    let removal = request.condition(UNPROTECTED);
+    is_replicated(request) && removal.is_some_and(|removal| removal.reason == WAITING_FOR_TURN)
+}
+
 /// Whether the policy of a protected VM asks for strict mode.
 fn is_strict(request: &ProtectionRequest) -> bool {
     request.condition(STRICT).is_some()

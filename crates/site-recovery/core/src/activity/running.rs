@@ -114,6 +114,8 @@ pub enum Standing {
     Checking,
     /// A deletion has not begun, and cannot be withdrawn.
     Requested,
+    /// A deletion waits only for its turn to restart the VM.
+    Queued,
     /// The disks of a move have arrived, and the VM is to start.
     Arrived,
     /// A move can neither end nor roll back.
@@ -154,6 +156,7 @@ impl Running {
             Standing::Checking => matches!(wanted, AddDisk | RemoveDisk | Verify | Pause),
             Standing::Arrived => wanted == StartVm,
             Standing::Stuck => matches!(wanted, Unprotect | DrainPrimary | DrainStandby),
+            Standing::Queued => matches!(wanted, PlannedFailover | UnplannedFailover | Restore),
             // No presumption keeps a VM on a lost site.
             Standing::Requested | Standing::Unread(_) => wanted == UnplannedFailover,
             // The start is the end of that failover. No process acts on a record that it cannot parse.
@@ -375,6 +378,9 @@ impl Activities {
     fn add_request(&mut self, request: &ProtectionRequest) {
         let (status, is_replicated) = (request.status.as_ref(), crate::is_replicated(request));
         match (request.metadata.deletion_timestamp.is_some(), is_replicated) {
+            (true, true) if crate::waits_to_be_unprotected(request) => {
+                self.push(Unprotect, Standing::Queued);
+            }
             (true, true) => self.push(Unprotect, Standing::Requested),
             (true, false) => self.push(Unprotect, Standing::Begun),
             (false, _) => self.add_if(Protect, !is_replicated),

@@ -432,7 +432,8 @@ fn protected(seen: &FailoverContext, advice: &str) -> Option<Obstacle> {
 /// still moved: the request may have been deleted by mistake, and goes when the site is back.
 fn leaves(seen: &FailoverContext, request: &ProtectionRequest) -> bool {
     let phase = request.status.as_ref().and_then(|s| s.phase);
-    let still_protected = unplanned::is(seen) && phase != Some(ProtectionPhase::Unprotecting);
+    let still_protected = unplanned::is(seen) && phase != Some(ProtectionPhase::Unprotecting)
+        || crate::waits_to_be_unprotected(request);
     request.metadata.deletion_timestamp.is_some() && !still_protected
 }
 

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::group;
 use crate::board::objects::id_of;
-use crate::board::{is_in, is_member, probe_of};
+use crate::board::{is_member, probe_of};
 use crate::git;
 use crate::propose::context::Context;
 use crate::propose::proposal::{Blocker, BlockerKind, Proposal, Write};
@@ -64,14 +64,6 @@ impl UnprotectVms {
         }
         let mut staying = Vec::new();
         for group in groups {
-            if group.spec.rule.is_some()
-                && self.requests.iter().any(|request| is_in(group, request))
-            {
-                proposal.warnings.push(format!(
-                    "Group {} can begin no planned failover or restore while one of its VMs waits for its turn.",
-                    meta::name(&group.metadata)
-                ));
-            }
             match self.members_after(group) {
                 Some(members) => proposal
                     .writes

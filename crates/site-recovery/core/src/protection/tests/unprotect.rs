@@ -431,6 +431,9 @@ fn only_a_few_vms_restart_at_a_time_and_never_both_of_a_pair() {
         if waits {
             assert_eq!(world.says("Unprotected").unwrap().1, "WaitingForTurn");
             assert!(world.runs(EAST) && world.says("Protected").unwrap().0 == "True");
+            world.seen.lock = Seen::Present(crate::activity::Lock::named("move-shop"));
+            world.settle();
+            assert!(crate::waits_to_be_unprotected(&world.seen.request));
         }
     }
 }

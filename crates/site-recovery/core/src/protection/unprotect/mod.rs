@@ -55,8 +55,8 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         None
     };
     if let Some((reason, told)) = obstacle {
-        if reason == condition::WAITING_FOR_TURN {
-            decision.requeue = Some(ctx.seen.removals.pause(ctx.seen.is_listed_by_rule));
+        if reason == condition::WAITING_FOR_TURN && ctx.seen.lock.is_absent() {
+            decision.requeue = Some(ctx.seen.removals.pause());
         }
         let truth = (condition::UNPROTECTED, Truth::False, reason);
         return ctx.wait(decision, truth, told);
@@ -303,8 +303,12 @@ fn waits_for(ctx: &RequestContext, other: &Running) -> (&'static str, Problem) {
 /// What keeps a removal from beginning: another activity, or a site of which nothing can be taken back. Until then the VM stays protected, so
 /// that a request which was deleted by mistake does not cost the VM when its site is lost.
 pub(crate) fn cannot_begin(ctx: &RequestContext) -> Option<(&'static str, Problem)> {
-    if let Some(found) = failover(ctx) {
-        return Some(found);
+    if let Some((reason, problem)) = failover(ctx) {
+        // The failover includes the VM for as long as it has this reason.
+        if crate::waits_to_be_unprotected(&ctx.seen.request) {
+            return Some((condition::WAITING_FOR_TURN, problem));
+        }
+        return Some((reason, problem));
     }
     let advice = |cluster: &str| match cluster == ctx.source {
         true => {

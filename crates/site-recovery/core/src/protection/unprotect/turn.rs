@@ -12,7 +12,6 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::protection::MOVING;
 use crate::protection::context::RequestContext;
-use crate::protection::protect::permit::issuer;
 use crate::run_state;
 
 /// As many as a rule restarts to protect them.
@@ -28,8 +27,6 @@ pub struct Queue {
     waiting: usize,
     /// Those that wait, and were deleted earlier.
     ahead: usize,
-    /// Those of them that the same rule has protected.
-    ahead_in_rule: usize,
     /// The VMs that differ from this one only by a number, such as dc01 and dc02. They usually stand in for each other.
     siblings: usize,
     restarting_siblings: usize,
@@ -47,9 +44,7 @@ impl Queue {
         self.restarting_siblings += usize::from(restarts && is_sibling);
         if may_wait(other) {
             self.waiting += 1;
-            let is_ahead = place(other) < place(own);
-            self.ahead += usize::from(is_ahead);
-            self.ahead_in_rule += usize::from(is_ahead && issuer(other) == issuer(own));
+            self.ahead += usize::from(place(other) < place(own));
         }
     }
 
@@ -59,14 +54,8 @@ impl Queue {
     }
 
     /// When to ask again. No other request wakes this one, and a thousand must not all ask every few seconds.
-    /// A member holds up its group's planned failovers, so it does not queue behind the VMs of others.
-    pub(super) fn pause(&self, is_member: bool) -> Duration {
-        let ahead = if is_member {
-            self.ahead_in_rule
-        } else {
-            self.ahead
-        };
-        let rounds = u32::try_from(ahead / AT_ONCE + 1).unwrap_or(u32::MAX);
+    pub(super) fn pause(&self) -> Duration {
+        let rounds = u32::try_from(self.ahead / AT_ONCE + 1).unwrap_or(u32::MAX);
         MOVING.saturating_mul(rounds).min(LONGEST_PAUSE)
     }
 }
@@ -122,21 +111,4 @@ pub(super) fn awaits_guest(ctx: &RequestContext) -> bool {
         && !is_ready
         && should_run(ctx)
         && has_turn(&ctx.seen.request, ctx.now)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_member_does_not_queue_behind_the_vms_of_others() {
-        let queue = Queue {
-            ahead: 100,
-            ..Queue::default()
-        };
-        assert_eq!(
-            (queue.pause(true), queue.pause(false)),
-            (MOVING, MOVING * 26)
-        );
-    }
 }

@@ -39,6 +39,21 @@ fn kinds(world: &World) -> Vec<String> {
 }
 
 #[test]
+fn a_planned_failover_includes_a_member_that_only_waits_for_its_turn_to_be_unprotected() {
+    for (reason, end) in [("WaitingForTurn", Completed), ("RestoreRefused", Failed)] {
+        let mut world = World::new();
+        let removal = json!({"type": "Unprotected", "status": "False", "reason": reason, "message": "", "lastTransitionTime": world.now});
+        let member = Arc::make_mut(&mut world.seen.members[0]);
+        member.metadata.deletion_timestamp = Some(Time(world.now));
+        let conditions = &mut member.status.as_mut().unwrap().conditions;
+        conditions.push(serde_json::from_value(removal).unwrap());
+        assert_eq!(world.run(), end, "{reason}");
+        let has_moved = world.seen.members[0].spec.source_cluster == "west";
+        assert_eq!(has_moved, end == Completed);
+    }
+}
+
+#[test]
 fn a_request_that_is_made_again_under_its_name_runs_its_hooks_again() {
     let jobs = |uid: &str| {
         let mut world = World::new();
