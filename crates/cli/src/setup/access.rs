@@ -8,7 +8,8 @@ use crate::install::component::Component;
 use crate::install::release::Change;
 use crate::install::rollout::condition;
 use crate::install::site::Site;
-use crate::tsrctl::account::{self, Account};
+use crate::tsrctl::account;
+use crate::tsrctl::token::Account;
 use crate::{install, rest};
 
 /// Where the installation guide puts the plans and their Secrets.

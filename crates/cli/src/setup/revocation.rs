@@ -11,7 +11,7 @@ use crate::cluster::Cluster;
 use crate::install::credentials::{self, Source};
 use crate::rest;
 use crate::tsrctl::Kubeconfig;
-use crate::tsrctl::account::{Account, REPLACES};
+use crate::tsrctl::token::{Account, REPLACES};
 
 /// The Secrets on the site whose deletion revokes a stored token and those that it has replaced, the oldest first.
 pub async fn tokens(

@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use crate::cluster::Cluster;
 use crate::rest;
 use crate::tsrctl::Kubeconfig;
-use crate::tsrctl::account::{self, Account};
+use crate::tsrctl::account;
+use crate::tsrctl::token::Account;
 
 const MANAGER: &str = "kubectl-dr";
 const SUFFIX: &str = "-renewal";

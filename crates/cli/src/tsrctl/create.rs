@@ -9,6 +9,7 @@ use super::kubeconfig;
 use super::recovery::Credential;
 use super::source::Source;
 use super::store::{Slot, Store, ZoneOptions};
+use super::token::Lifetime;
 use crate::cluster::{Access, Cluster, name};
 use crate::exit::Exit;
 use crate::output::{self, Format};
@@ -29,9 +30,9 @@ pub struct Create {
     /// Name of the ServiceAccount on the workload cluster
     #[arg(long, value_name = "NAME", default_value = account::DEFAULT, value_parser = name)]
     service_account: String,
-    /// Lifetime of the token, or `never`
-    #[arg(long, value_name = "DURATION", default_value = "365d", value_parser = account::lifetime)]
-    token_ttl: u64,
+    /// Lifetime of the token, or `never` [default: 365d; never if the cluster limits tokens to less than 90d]
+    #[arg(long, value_name = "DURATION", value_parser = Lifetime::parse)]
+    token_ttl: Option<Lifetime>,
     /// Address at which the hub reaches the cluster [default: the source context's]
     #[arg(long, value_name = "URL")]
     server: Option<String>,
@@ -80,7 +81,7 @@ impl Create {
             uid: &uid,
             endpoint,
             account: &self.service_account,
-            lifetime: self.token_ttl,
+            lifetime: self.token_ttl.unwrap_or(Lifetime::DEFAULT),
         };
         let new = request.issue(&admin).await?;
         let credential = Credential {

@@ -10,6 +10,7 @@ mod recovery;
 mod rotate;
 mod source;
 mod store;
+pub(crate) mod token;
 
 use std::process::ExitCode;
 

@@ -11,6 +11,7 @@ use serde_json::json;
 use super::account::{self, CredentialRequest};
 use super::kubeconfig::{self, Kubeconfig};
 use super::store::{CLUSTER, CLUSTER_UID};
+use super::token::Lifetime;
 use crate::cluster::Cluster;
 use crate::rest;
 
@@ -55,7 +56,7 @@ pub async fn store_credential(
                 uid: wanted.uid,
                 endpoint: kubeconfig::endpoint_of(site),
                 account: account::DEFAULT,
-                lifetime: account::YEAR,
+                lifetime: Lifetime::DEFAULT,
             };
             request.issue(site).await?
         }

@@ -15,6 +15,7 @@ use super::account::{self, CredentialRequest};
 use super::kubeconfig::{Kubeconfig, endpoint_of};
 use super::source::{AS_ADMINISTRATOR, Source};
 use super::store::{Slot, Store, TO_REVOKE, ZoneOptions};
+use super::token::Lifetime;
 use crate::cluster::{Access, Cluster, name};
 use crate::exit::{Exit, advise};
 use crate::output::{self, Format};
@@ -34,8 +35,8 @@ pub struct Rotate {
     #[command(flatten)]
     source: Source,
     /// Lifetime of the new token, or `never` [default: the old token's]
-    #[arg(long, value_name = "DURATION", value_parser = account::lifetime)]
-    token_ttl: Option<u64>,
+    #[arg(long, value_name = "DURATION", value_parser = Lifetime::parse)]
+    token_ttl: Option<Lifetime>,
     /// Address at which the hub reaches the cluster [default: the stored one]
     #[arg(long, value_name = "URL")]
     server: Option<String>,
@@ -198,10 +199,11 @@ impl Rotate {
                 endpoint["server"].as_str().unwrap_or_default()
             ));
         }
-        let lifetime = self
-            .token_ttl
-            .or(old.account().and(old.lifetime()))
-            .unwrap_or(account::YEAR);
+        let lifetime = match self.token_ttl {
+            Some(chosen) => chosen,
+            None if old.account().is_some() => Lifetime::like(old),
+            None => Lifetime::DEFAULT,
+        };
         let request = CredentialRequest {
             cluster: &self.cluster,
             uid,

@@ -14,7 +14,8 @@ use crate::install::credentials::{self, Source};
 use crate::install::site::Site;
 use crate::rest;
 use crate::tsrctl::Kubeconfig;
-use crate::tsrctl::account::{Account, ZONE_ACCOUNT};
+use crate::tsrctl::account::ZONE_ACCOUNT;
+use crate::tsrctl::token::Account;
 
 /// A component that has credentials for the sites.
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]

@@ -21,7 +21,8 @@ use crate::exit::{Exit, advise};
 use crate::install::site::{self, Site, SiteFlag};
 use crate::output::Format;
 use crate::tsrctl::Rotate;
-use crate::tsrctl::account::{self, Account};
+use crate::tsrctl::account;
+use crate::tsrctl::token::Account;
 use crate::{output, time};
 
 /// Store new tokens for a site on the hub, for all engines and plans, and revoke the old ones

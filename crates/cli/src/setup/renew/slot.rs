@@ -13,7 +13,7 @@ use crate::exit::{Exit, advise};
 use crate::install::credentials::{self, Source};
 use crate::install::site::Site;
 use crate::tsrctl::Kubeconfig;
-use crate::tsrctl::account::Account;
+use crate::tsrctl::token::{Account, Lifetime, TokenRequest};
 use crate::{output, rest, time};
 
 /// How long the stored address has to respond. It may be reachable only from the hub.
@@ -138,8 +138,18 @@ impl Slot {
         } else {
             replaced = revocation::tokens(&site.cluster, account, &old).await?;
         }
-        let token = account.issue(&site.cluster, &replaced).await?;
-        let new = Kubeconfig::new(&endpoint, &token);
+        let request = TokenRequest {
+            site: &site.cluster,
+            account,
+            endpoint: &endpoint,
+            lifetime: Lifetime::DEFAULT,
+            replaces: &replaced,
+        };
+        let new = request.issue().await?;
+        let token = Stored::parse(&new.0)?
+            .token()
+            .unwrap_or_default()
+            .to_owned();
         if let Err(error) = test(&new, &token, site).await {
             account
                 .revoke(&site.cluster, new.secret().as_slice())
