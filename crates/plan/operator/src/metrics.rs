@@ -1,6 +1,6 @@
 //! The metrics of plans and their runs, from their status.
 
-use farshore_common::{conditions, meta};
+use farshore_common::{conditions, credential, meta};
 use farshore_plan_api::plan::{Mode, RecoveryPlanStatus, condition};
 use farshore_plan_api::run::{Action, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
@@ -72,9 +72,34 @@ pub async fn read(frame: Frame) -> Result<Figures> {
         });
         figures.gauge(name, help, samples);
     }
+    figures.gauge(
+        "farshore_plan_credential_problem",
+        "Whether a site rejects the plan's credential, or that expires within 30 days",
+        plans.iter().flat_map(credential_problems),
+    );
     let runs = frame.own::<RecoveryRun>("").list("").await?;
     add_runs(&mut figures, &runs);
     Ok(figures)
+}
+
+fn credential_problems(plan: &RecoveryPlan) -> Vec<(Labels, i64)> {
+    let Some(status) = &plan.status else {
+        return Vec::new();
+    };
+    let (namespace, name) = meta::namespace_and_name(&plan.metadata);
+    let mut samples = Vec::new();
+    for site in [&plan.spec.primary, &plan.spec.recovery] {
+        let cluster = site.name.as_str();
+        let has_problem =
+            conditions::is_true(&status.conditions, &credential::condition_for(cluster));
+        let labels = labels([
+            ("namespace", namespace),
+            ("plan", name),
+            ("cluster", cluster),
+        ]);
+        samples.push((labels, i64::from(has_problem)));
+    }
+    samples
 }
 
 fn add_runs(figures: &mut Figures, runs: &[RecoveryRun]) {

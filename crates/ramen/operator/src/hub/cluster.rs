@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use farshore_common::meta::{self, annotation, label};
-use farshore_common::{Cause, CauseKind};
+use farshore_common::{Cause, CauseKind, credential};
 use farshore_ramen_api::cluster::{DRClusterConfigSpec, Fence, MaintenanceModeSpec, Mode};
 use farshore_ramen_api::conditions::CIDRS_VALIDATED;
 use farshore_ramen_api::hub_copy::{RECOVERING, SUPERSEDED_BY};
@@ -283,6 +283,18 @@ pub(super) async fn measure(frame: &Frame, figures: &mut Figures) -> Result<()> 
         "ramen_undetected_cidrs_found",
         "1 if the storage has detected no client in one of a DRCluster's spec.cidrs",
         series(|_, reason| reason == cidrs::UNDETECTED),
+    );
+    figures.gauge(
+        "ramen_cluster_credential_problem",
+        "1 if a DRCluster rejects the hub's credential, or that expires within 30 days",
+        clusters.iter().map(|cluster| {
+            let name = meta::name(&cluster.metadata);
+            let labels = metrics::labels([("obj_type", "DRCluster"), ("obj_name", name)]);
+            (
+                labels,
+                i64::from(cluster.condition(credential::CONDITION).is_some()),
+            )
+        }),
     );
     Ok(())
 }
