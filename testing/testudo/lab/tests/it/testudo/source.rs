@@ -403,7 +403,7 @@ fn each_restore_has_the_trafficless_rule_of_four_patches() {
     let rule = json!({"conditions": {"groupResource": "pods"}, "patches": [
         {"operation": "add", "path": "/metadata/labels", "value": r#"{"trafficless":"true"}"#},
         {"operation": "add", "path": "/metadata/ownerReferences", "value": "[]"},
-        {"operation": "replace", "path": "/spec/containers/0/image", "value": "busybox:1.36"},
+        {"operation": "replace", "path": "/spec/containers/0/image", "value": "docker.io/library/busybox:1.36"},
         {"operation": "add", "path": "/spec/containers/0/command", "value": r#"["sleep","3600"]"#},
     ]});
     for chapter in [Initial, Manual, Policy, Reprotect] {
