@@ -42,6 +42,8 @@ kept_by=$(cat "$kept/loader" 2>/dev/null)
 if [ "$kept_by" = "$loader" ] && load_kept; then exit 0; fi
 if [ -d "/lib/modules/$(uname -r)/build" ]; then
   export LB_HOW=compile
+  # /entry.sh signs with a tool from the headers. It would also try that with an empty folder.
+  if [ -e /var/run/signing-key/signing_key.pem ]; then export LB_SIGN=/var/run/signing-key; fi
 else
   echo "There are no headers for kernel $(uname -r). Looking for a prebuilt module in the image."
   export LB_HOW=shipped_modules

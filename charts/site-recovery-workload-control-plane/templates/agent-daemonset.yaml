@@ -82,6 +82,9 @@ spec:
               readOnly: true
             - name: kept-modules
               mountPath: /var/lib/drbd/modules
+            - name: signing-key
+              mountPath: /var/run/signing-key
+              readOnly: true
       {{- end }}
       containers:
         - name: agent
@@ -249,6 +252,12 @@ spec:
                 mode: 384
         {{- end }}
         {{- if .Values.moduleLoader.enabled }}
+        # For Secure Boot. Only the loader mounts it.
+        - name: signing-key
+          secret:
+            secretName: drbd-signing-key
+            optional: true
+            defaultMode: 256
         - name: kept-modules
           hostPath:
             path: /var/lib/drbd/modules

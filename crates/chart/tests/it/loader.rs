@@ -63,6 +63,7 @@ fn beside_the_loader_the_agent_loads_no_module() {
 const ENTRY: &str = r#"[ "$LB_HOW" = deps_only ] || [ -e "$ROOT/proc/drbd" ] && exit 0
 echo "cannot reach http://anna:hunter2@proxy.invalid" >&2
 echo "loading: $LB_HOW"
+[ -z "$LB_SIGN" ] || echo "signing with $(cat "$LB_SIGN/signing_key.pem")"
 [ -e "$ROOT/online" ] && mkdir "$ROOT/tmp/ko" && cd "$ROOT/tmp/ko" || exit 1
 for module in drbd.ko drbd_transport_tcp.ko; do echo code >$module; done
 touch "$ROOT/proc/drbd""#;
@@ -209,4 +210,29 @@ fn the_proxy_comes_from_an_optional_secret_and_its_password_is_not_logged() {
     }
     let log = Node::new().boot("6.1", "v1");
     assert!(log.contains("http://***@proxy.invalid"), "{log}");
+}
+
+#[needs(linux)]
+#[test]
+fn a_build_is_signed_once_the_optional_secret_has_a_key() {
+    let pod = agent_pod(&json!({"enabled": true, "image": "loader"}));
+    let signing_key = |list: &Value| {
+        let mut all = list.as_array().unwrap().iter();
+        all.find(|it| it["name"] == "signing-key").cloned()
+    };
+    let secret = &signing_key(&pod["volumes"]).unwrap()["secret"];
+    assert_eq!(secret["secretName"], "drbd-signing-key");
+    assert_eq!(secret["optional"], true);
+    assert_eq!(signing_key(&pod["containers"][0]["volumeMounts"]), None);
+
+    let node = Node::new();
+    let mount = signing_key(&pod["initContainers"][0]["volumeMounts"]).unwrap();
+    let folder = node.path(&mount["mountPath"].as_str().unwrap()[1..]);
+    fs::create_dir_all(&folder).unwrap();
+    fs::create_dir_all(node.path("lib/modules/6.1/build")).unwrap();
+    assert!(!node.boot("6.1", "v1").contains("signing"));
+    fs::write(folder.join("signing_key.pem"), "ours").unwrap();
+    assert!(node.boot("6.1", "v1").contains("signing with ours"));
+    // Without headers there is no tool to sign with.
+    assert!(!node.boot("6.2", "v1").contains("signing"));
 }
