@@ -71,14 +71,7 @@ async fn answer(hub: &Client, question: &Question) -> Result<Value, Blocker> {
     let answer = match question {
         Question::Get(path) => rest::found(rest::get(hub, path).await).map(|found| json!(found)),
         Question::List(path) => rest::list(hub, path).await.map(Value::from),
-        Question::Create(new) => {
-            let new = request::for_dry_run(&parse(new));
-            let warnings = rest::warnings(hub, &rest::collection_of(&new), &new).await;
-            match warnings {
-                Err(error) if is_taken(&error) && has_equal(hub, &new).await => Ok(json!([])),
-                warnings => warnings.map(Value::from),
-            }
-        }
+        Question::Create(new) => try_create(hub, &parse(new)).await.map(Value::from),
         Question::Patch(patch) => {
             let patch = parse(patch);
             let warnings = rest::patch_warnings(hub, &rest::path_of(&patch), &patch).await;
@@ -86,6 +79,15 @@ async fn answer(hub: &Client, question: &Question) -> Result<Value, Blocker> {
         }
     };
     answer.map_err(|error| blocker(&error))
+}
+
+/// The warnings of a dry run. Like the create itself, it joins an equal object that is there already.
+pub(crate) async fn try_create(hub: &Client, new: &Value) -> kube::Result<Vec<String>> {
+    let new = request::for_dry_run(new);
+    match rest::warnings(hub, &rest::collection_of(&new), &new).await {
+        Err(error) if is_taken(&error) && has_equal(hub, &new).await => Ok(Vec::new()),
+        warnings => warnings,
+    }
 }
 
 async fn has_equal(hub: &Client, new: &Value) -> bool {

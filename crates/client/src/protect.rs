@@ -21,7 +21,7 @@ use kube::api::DeleteParams;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::operations::{Sender, blocker};
+use crate::operations::{Sender, blocker, try_create};
 use crate::{dependents, rest};
 
 /// For one list of a site, or one dry run.
@@ -134,7 +134,7 @@ pub async fn try_writes(hub: &Client, proposal: &mut Proposal) {
             return;
         }
         let answer = match write {
-            Write::Create(new) => rest::warnings(hub, &rest::collection_of(new), new).await,
+            Write::Create(new) => try_create(hub, new).await,
             Write::Patch(patch) => rest::patch_warnings(hub, &rest::path_of(patch), patch).await,
             Write::Delete(_) => continue,
         };

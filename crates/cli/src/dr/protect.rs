@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_client::protect::Sites;
-use farshore_common::{Cause, meta, spelling, words};
+use farshore_common::{meta, spelling, words};
 use farshore_ramen_api::DRPlacementControl;
 use farshore_site_recovery_api::VmRef;
 use farshore_testudo_api::operation::OperationType;
@@ -405,15 +404,8 @@ impl Protect {
             needs_snapshots: self.snapshots,
             ..ProtectNamespaces::default()
         };
-        let (listings, mut all) = (
-            asked.listings(&inventory.resources.objects),
-            Sites::default(),
-        );
-        for cluster in BTreeSet::from_iter(listings.iter().map(|listing| listing.cluster.clone())) {
-            let client = sites::connect(&cx.hub, inventory, &cluster).await;
-            all.clients.insert(cluster, client.map_err(Cause::from));
-        }
-        all.list(&mut asked.sites, listings).await;
+        let listings = asked.listings(&inventory.resources.objects);
+        asked.sites = sites::read(&cx.hub, inventory, listings).await;
         Ok(asked)
     }
 }

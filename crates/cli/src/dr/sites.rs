@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::object;
+use farshore_client::protect::Sites;
+use farshore_common::{Cause, object};
 use farshore_site_recovery_api::ProtectionZone;
+use farshore_workloads::site_lists::{Listing, SiteLists};
 pub use farshore_workloads::unprotected::Contents;
 use farshore_workloads::unprotected::Protected;
 use futures::future::join_all;
@@ -43,6 +45,17 @@ pub async fn list(
     };
     let read = join_all(clusters.iter().map(|cluster| read(cluster))).await;
     clusters.into_iter().map(String::from).zip(read).collect()
+}
+
+/// The lists that a proposal needs.
+pub async fn read(hub: &Hub, inventory: &Inventory, listings: Vec<Listing>) -> SiteLists {
+    let (mut sites, mut lists) = (Sites::default(), SiteLists::default());
+    for cluster in BTreeSet::from_iter(listings.iter().map(|listing| listing.cluster.clone())) {
+        let client = connect(hub, inventory, &cluster).await;
+        sites.clients.insert(cluster, client.map_err(Cause::from));
+    }
+    sites.list(&mut lists, listings).await;
+    lists
 }
 
 pub async fn connect(hub: &Hub, inventory: &Inventory, cluster: &str) -> Result<Client, String> {

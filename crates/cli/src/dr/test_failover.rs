@@ -8,6 +8,7 @@ use super::inventory::Inventory;
 use super::name::Name;
 use super::object::{Kind, Object};
 use super::points::{PointOptions, refuse_missing};
+use super::sites;
 use super::submit::{Submission, command, proposer, submit};
 use crate::commands::options::WaitOptions;
 use crate::commands::run;
@@ -68,6 +69,8 @@ impl Test {
             kind if kind.fails_over() => {
                 let mut test = self.options.test(&id)?;
                 test.point = self.selection.selection();
+                let listings = test.listings(&inventory.resources.objects);
+                test.sites = Box::pin(sites::read(hub, &inventory, listings)).await;
                 self.submit(hub, &inventory, object, &Intent::Test(test))
                     .await
             }

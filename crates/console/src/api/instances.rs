@@ -1,8 +1,6 @@
 //! Protecting namespaces with Testudo.
 
 use farshore_client::dependents;
-use farshore_common::meta;
-use farshore_site_recovery_api::ProtectionZone;
 use farshore_testudo_api::policy::{PolicyState, PolicyType};
 use farshore_testudo_api::{DisasterInstance, DisasterPolicy};
 use farshore_workloads::propose::protect::namespaces::ProtectNamespaces;
@@ -54,7 +52,6 @@ pub async fn schedules(call: Call) -> Result<Vec<Schedule>> {
     Ok(enabled.map(row).collect())
 }
 
-/// The console reads a cluster only with the kubeconfig of a zone that has a cluster of that name.
 async fn propose(call: &Call, asked: NewInstance) -> Result<Proposal> {
     let snapshot = call.snapshot().await?;
     let mut intent = ProtectNamespaces {
@@ -67,16 +64,7 @@ async fn propose(call: &Call, asked: NewInstance) -> Result<Proposal> {
         ..ProtectNamespaces::default()
     };
     let listings = intent.listings(&snapshot.objects);
-    let mut clusters = Vec::new();
-    for zone in snapshot.objects.all::<ProtectionZone>() {
-        for cluster in zone.cluster_names() {
-            if listings.iter().any(|listing| listing.cluster == cluster) {
-                clusters.push((meta::name(&zone.metadata), cluster));
-            }
-        }
-    }
-    let sites = workload_cluster::sites(call, &clusters).await;
-    sites.list(&mut intent.sites, listings).await;
+    intent.sites = workload_cluster::read_for_testudo(call, &snapshot.objects, listings).await;
     operate::propose(call, &Intent::ProtectNamespaces(intent)).await
 }
 

@@ -103,10 +103,13 @@ impl Options for ApplicationTest {
 }
 
 async fn propose<O: Options>(call: &Call, options: O) -> Result<Proposal> {
-    let asked = options.into_test();
+    let mut asked = options.into_test();
     let (known, id) = Known::about::<O::Workload>(call).await?;
-    let intent = Intent::Test(test::Test { id, ..asked });
-    Ok(known.proposer(call).propose(&intent).await)
+    let proposer = known.proposer(call);
+    asked.id = id;
+    let listings = asked.listings(proposer.objects);
+    asked.sites = super::workload_cluster::read_for_testudo(call, proposer.objects, listings).await;
+    Ok(proposer.propose(&Intent::Test(asked)).await)
 }
 
 pub async fn plan<O: Options>(call: Call, options: O) -> Result<Plan> {

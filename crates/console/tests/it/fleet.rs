@@ -4,6 +4,8 @@ use std::convert::Infallible;
 
 use axum::body::Body;
 use base64::prelude::{BASE64_STANDARD, Engine};
+use farshore_client::protect::try_writes;
+use farshore_workloads::propose::{Proposal, Write};
 use http::{Request, Response};
 use kube::Client;
 use serde_json::{Value, json};
@@ -143,6 +145,19 @@ async fn a_rule_is_stored_on_its_group_unless_it_is_misspelled_or_git_has_the_gr
     assert_eq!(put("selecter", json!("tier=gold")).await, 400);
     assert_eq!(put("selector", json!("tier=gold")).await, 202);
     assert_eq!(selector().await, "tier=gold");
+    // A second user has not seen the group yet, and tries to create it.
+    let admin = setting.server.service(Some(&setting.server.admin_token()));
+    let hub = Client::new(admin, "default");
+    for (selector, blockers) in [("tier=gold", 0), ("tier=silver", 1)] {
+        let rule = json!({"namespaces": ["shop"], "sourceCluster": "east", "restart": "Now", "selector": selector});
+        let mut second = Proposal::new("", String::new());
+        second.writes.push(Write::Create(json!({
+            "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "ProtectionGroup",
+            "metadata": {"namespace": "dr-metro", "name": "erp"}, "spec": {"rule": rule},
+        })));
+        try_writes(&hub, &mut second).await;
+        assert_eq!(second.blockers.len(), blockers, "{:?}", second.blockers);
+    }
     assert_eq!(put("selector", Value::Null).await, 202);
     assert_eq!(selector().await, Value::Null);
 

@@ -1,5 +1,11 @@
 //! The guards of protecting namespaces, and of resolving a split brain.
 
+use std::convert::Infallible;
+
+use axum::body::Body;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use http::{Request, Response};
+use kube::Client;
 use serde_json::{Value, json};
 
 use crate::support::*;
@@ -38,6 +44,63 @@ async fn a_side_is_kept_only_in_a_split_brain_and_only_if_its_disks_are_consiste
             assert_eq!(kept.as_str(), expected[n], "{name}: {}", answer.text);
             assert_eq!(answer.json[n]["error"].is_null(), expected[n].is_some());
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_a_zone_a_namespace_is_looked_up_at_the_address_that_testudo_has_probed() {
+    const TESTUDO: &str = "/apis/testudo.softcdata.com/v1";
+    const NORTH: &str = "https://north.test";
+    let object = |kind: &str, name: &str, spec: Value| json!({"apiVersion": "testudo.softcdata.com/v1", "kind": kind, "metadata": {"name": name}, "spec": spec});
+    for (address, is_read) in [
+        (json!({"server": NORTH}), true),
+        (json!({"server": "https://elsewhere.test"}), false),
+        (
+            json!({"server": NORTH, "proxy-url": "http://proxy.test"}),
+            false,
+        ),
+    ] {
+        let respond = async |request: Request<kube::client::Body>| {
+            let mut list = json!({"items": []});
+            if request.uri().path() == "/api/v1/namespaces" {
+                list["items"] = json!([{"metadata": {"name": "wiki"}}]);
+            }
+            Ok::<_, Infallible>(Response::new(Body::from(list.to_string())))
+        };
+        let client = move || Client::new(tower::service_fn(respond), "default");
+        let setting = Setting::with(&[], move |_, _| Some(client())).await;
+        let kubeconfig = farshore_runtime::frame::kubeconfig(&address, &json!({}));
+        let data = json!({"kubeconfig": BASE64_STANDARD.encode(kubeconfig)});
+        let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "north"}, "data": data});
+        setting.namespace("disaster-system").await;
+        setting
+            .put("/api/v1/namespaces/disaster-system/secrets", secret)
+            .await;
+        let mut cluster = object(
+            "Cluster",
+            "north",
+            json!({"kubeConfigSecretRef": {"name": "north"}}),
+        );
+        cluster["status"] = json!({"status": "Ready", "endpoint": NORTH});
+        setting.put(&format!("{TESTUDO}/clusters"), cluster).await;
+        let pair = json!({"sourceCluster": "north", "targetCluster": "south"});
+        let config = object("DisasterConfig", "pair", pair);
+        setting
+            .put(&format!("{TESTUDO}/disasterconfigs"), config)
+            .await;
+
+        let root = setting.user("root", "cluster-admin").await;
+        let asked = json!({"name": "new", "config": "pair", "namespaces": ["wikki"]});
+        let path = "/api/v1/testudo/instances/default";
+        let answer = setting.ask(&root, "POST", path, asked).await;
+        assert_eq!(
+            answer.text.contains("has no namespace wikki"),
+            is_read,
+            "{}",
+            answer.text
+        );
+        let dialled = setting.dialled.lock().unwrap();
+        assert_eq!(dialled.iter().any(|url| url != HUB), is_read);
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use farshore_common::kind::NAMESPACE;
 use farshore_common::points::Point;
 use farshore_common::{meta, object, spelling, words};
 use farshore_ramen_api::test::{self as ramen, DRTestSpec};
@@ -21,11 +22,12 @@ use super::proposal::{Blocker, BlockerKind, Proposal, Write};
 use super::request::{self, Request};
 use crate::action::Action;
 use crate::board::kind::Kind;
-use crate::board::objects::id_of;
+use crate::board::objects::{id_of, namespace_of};
 use crate::board::operations::{OperationRecord, TESTED_SPEC};
 use crate::board::rows::Exposure;
-use crate::board::{Health, tested_spec};
+use crate::board::{Health, HubObjects, tested_spec};
 use crate::points::Selection;
+use crate::site_lists::{Listing, SiteLists};
 use crate::unprotected::{is_reserved, namespaces_of};
 
 /// The lifetimes that both engines accept.
@@ -46,6 +48,30 @@ pub struct Test {
     pub vms: Vec<String>,
     /// Testudo: the namespace of the copy of each protected one. One that is left out gets its name with `-drill`.
     pub namespace_mapping: BTreeMap<String, String>,
+    /// The answers to [`Self::listings`].
+    pub sites: SiteLists,
+}
+
+impl Test {
+    /// The namespaces of the clusters on which a drill would create its own. The other engines need nothing.
+    pub fn listings(&self, objects: &HubObjects) -> Vec<Listing> {
+        let mut members = Vec::from_iter(objects.by_id::<DisasterInstance>(&self.id));
+        if let Some(group) = objects.by_id::<DisasterGroup>(&self.id) {
+            for name in group.spec.levels.iter().flatten() {
+                members.extend(objects.find::<DisasterInstance>(namespace_of(group), name));
+            }
+        }
+        let mut spec = DisasterDrillSpec::confirmed(BTreeMap::new());
+        // The cluster does not depend on which point it is.
+        spec.point = self.point.is_some().then(String::new);
+        let new = DisasterDrill::new("", spec);
+        let mut all = BTreeSet::new();
+        for member in members {
+            let cluster = drill::target(&new, member);
+            all.extend(cluster.map(|cluster| Listing::all(cluster, NAMESPACE)));
+        }
+        all.into_iter().collect()
+    }
 }
 
 /// The default namespace for the copy of a protected one.
@@ -347,7 +373,12 @@ fn drill(
     ));
     proposal.warnings.push(isolation_of_pods(asked));
     if joined::<DisasterDrill>(cx, namespace, &json!(spec), &asked.id)?.is_none() {
-        let refusals = drill_refusals(cx, &DisasterDrill::new(name, spec.clone()), members);
+        let refusals = drill_refusals(
+            cx,
+            &asked.sites,
+            &DisasterDrill::new(name, spec.clone()),
+            members,
+        );
         // The first blocker becomes the error of a request, so wrong input comes first.
         proposal.blockers.splice(0..0, refusals);
     }
@@ -378,6 +409,7 @@ fn mapping(
 /// The operator's own checks. Testudo has no webhook, so a drill that fails them would be created, and stay on record.
 fn drill_refusals(
     cx: &Context,
+    sites: &SiteLists,
     new: &DisasterDrill,
     members: &[&DisasterInstance],
 ) -> Vec<Blocker> {
@@ -388,7 +420,13 @@ fn drill_refusals(
             continue;
         };
         let known = known_namespaces(cx, cluster);
-        let exists = |name: &str| is_reserved(name) || known.contains(name);
+        let listed = sites.index(cluster, NAMESPACE).unwrap_or_default();
+        // The namespace of an earlier drill is refused below, with the way to remove it.
+        let is_unrelated = |name: &str| {
+            listed.keys().any(|(_, found)| *found == name)
+                && drill_with(cx, cluster, name).is_none()
+        };
+        let exists = |name: &str| is_reserved(name) || known.contains(name) || is_unrelated(name);
         let mut errors = drill_steps::mapping_errors(member, &config, cluster, exists);
         for (from, to) in drill_steps::mapping(member, &config) {
             let field = format!("namespaceMapping.{from}");
@@ -430,7 +468,7 @@ fn drill_with<'a>(cx: &Context<'a>, cluster: &str, namespace: &str) -> Option<&'
     })
 }
 
-/// The namespaces that protected workloads have on a cluster. The operator refuses the others that exist there.
+/// The namespaces that protected workloads have on a cluster. They are known also to a user who cannot read it.
 fn known_namespaces(cx: &Context, cluster: &str) -> BTreeSet<String> {
     let subjects = cx.board.instances.iter().map(|row| &row.subject);
     let subjects = subjects

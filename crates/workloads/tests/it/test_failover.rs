@@ -1,9 +1,11 @@
 //! What a test or a drill writes, what refuses it, and its cleanup.
 
+use farshore_common::kind::NAMESPACE;
 use farshore_workloads::action::Action;
 use farshore_workloads::propose::clean_up::CleanUp;
 use farshore_workloads::propose::test::Test;
 use farshore_workloads::propose::{Intent, Proposal};
+use farshore_workloads::site_lists::Listing;
 use serde_json::{Value, from_value, json};
 
 use crate::points::{id, manifest, proposed, written, wrong_field};
@@ -50,6 +52,23 @@ fn a_drill_that_the_operator_would_fail_is_refused_at_its_namespace() {
     });
     let paused = proposed(&[instance("shop", "Paused")], &asked);
     assert!(paused.blockers[0].message.contains("is Paused"));
+}
+
+#[test]
+fn a_drill_into_an_unrelated_namespace_of_the_standby_is_refused() {
+    for (existing, field) in [("shop-drill", Some("namespaceMapping.shop")), ("hr", None)] {
+        let mut asked = Test {
+            id: id(INSTANCE),
+            ..Test::default()
+        };
+        let namespaces = vec![json!({"metadata": {"name": existing}})];
+        let listing = Listing::all("west", NAMESPACE);
+        asked.sites.add(listing, Ok(namespaces));
+        let proposal = proposed(&[instance("shop", "Protected")], &Intent::Test(asked));
+        let first = proposal.blockers.first();
+        let found = first.and_then(|blocker| blocker.field.as_deref());
+        assert_eq!(found, field, "{existing}");
+    }
 }
 
 #[test]

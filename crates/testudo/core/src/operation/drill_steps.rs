@@ -181,7 +181,7 @@ pub fn state_error(instance: &DisasterInstance, drill: &DrillConfig) -> Option<S
 }
 
 /// Why the copy of a protected namespace may not have its name on `cluster`, for each such namespace. `exists` tells whether a
-/// namespace is there and belongs to something else. The tools ask this too, with those that the hub knows.
+/// namespace is there and belongs to something else. The tools ask this too.
 pub fn mapping_errors(
     instance: &DisasterInstance,
     drill: &DrillConfig,
