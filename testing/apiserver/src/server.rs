@@ -135,6 +135,12 @@ impl ApiServer {
         self.server.fault.set_latency(latency);
     }
 
+    /// Shortens the tokens that are requested from now on, as `--service-account-max-token-expiration` does.
+    pub fn limit_tokens(&self, seconds: u32) {
+        let limit = &self.server.token_limit;
+        limit.store(seconds, std::sync::atomic::Ordering::Relaxed);
+    }
+
     /// Forgets the watch history: every older resourceVersion is expired from here on (410).
     pub fn compact(&self) {
         self.server.store.compact();

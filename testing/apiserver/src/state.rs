@@ -29,6 +29,8 @@ pub(crate) struct Server {
     pub crd_order: Mutex<()>,
     pub ident: Ident,
     pub tokens: Tokens,
+    /// The most seconds that a TokenRequest is granted.
+    pub token_limit: AtomicU32,
     pub log: RequestLog,
     pub fault: Fault,
     pub hooks: Hooks,
@@ -68,6 +70,7 @@ impl Server {
             crd_order: Mutex::new(()),
             ident,
             tokens,
+            token_limit: AtomicU32::new(u32::MAX),
             log: RequestLog::default(),
             fault: Fault::default(),
             hooks: options.hooks,

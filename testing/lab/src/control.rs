@@ -42,12 +42,14 @@ pub enum Fault {
     Restart { process: String },
     /// Answers of a cluster's API server are late by so many milliseconds.
     Slow { cluster: String, millis: u64 },
+    /// A cluster's API server shortens new tokens to so many hours.
+    Tokens { cluster: String, hours: u16 },
     /// A change to the network faults.
     Wire(WireCommand),
 }
 
 /// What is accepted, for error messages.
-const GRAMMAR: &str = "`<cluster> down|up`, `link cut|heal`, `store down|up`, `node <cluster>/<node> down|up`, `module <cluster>/<node> missing|loaded`, `restart <process>`, `slow <cluster> <ms>` or `wire <kind>`";
+const GRAMMAR: &str = "`<cluster> down|up`, `link cut|heal`, `store down|up`, `node <cluster>/<node> down|up`, `module <cluster>/<node> missing|loaded`, `restart <process>`, `slow <cluster> <ms>`, `tokens <cluster> <hours>` or `wire <kind>`";
 
 impl std::str::FromStr for Fault {
     type Err = anyhow::Error;
@@ -97,6 +99,13 @@ impl std::str::FromStr for Fault {
             ["restart", process] => Ok(Self::Restart {
                 process: (*process).into(),
             }),
+            ["tokens", name, hours] => match hours.parse() {
+                Ok(hours @ 1..) => Ok(Self::Tokens {
+                    cluster: cluster(name)?,
+                    hours,
+                }),
+                _ => bail!("expected a number of hours, not {hours:?}"),
+            },
             ["slow", name, millis] => {
                 let millis = millis
                     .parse()
@@ -108,7 +117,7 @@ impl std::str::FromStr for Fault {
             }
             ["wire", ..] => Ok(Self::Wire(WireArgs::try_parse_from(words)?.command()?)),
             [
-                "link" | "store" | "node" | "module" | "restart" | "slow",
+                "link" | "store" | "node" | "module" | "restart" | "slow" | "tokens",
                 ..,
             ] => {
                 bail!("wrong number of arguments in {text:?}; expected {GRAMMAR}")
@@ -170,6 +179,13 @@ impl Lab {
                     0 => format!("the API server of {cluster} is not delayed"),
                     _ => format!("the API server of {cluster} is delayed by {millis} ms"),
                 }
+            }
+            Fault::Tokens { cluster, hours } => {
+                let Some(server) = self.cluster(cluster).server.embedded() else {
+                    bail!("a real API server cannot change its limit while it runs");
+                };
+                server.limit_tokens(u32::from(*hours) * 3600);
+                format!("the API server of {cluster} shortens new tokens to {hours} h")
             }
             Fault::Wire(command) => self.faults().apply(command),
         })

@@ -693,6 +693,18 @@ fn a_renewal_revokes_the_old_tokens_and_an_interrupted_one_leaves_a_valid_one() 
             says(&terminal.exits(1, &request(file)), &["logged in"]);
         }
     }
+    // As on EKS. The second renewal replaces a token that does not expire.
+    terminal.fault("tokens east 24");
+    for _ in 0..2 {
+        save("old");
+        let renewed = terminal.does(&format!("{renew} --grace 0 2>&1"));
+        says(&renewed, &["limits tokens to", "expires: never"]);
+        save("new");
+        terminal.does(&request("new"));
+        says(&terminal.exits(1, &request("old")), &["logged in"]);
+    }
+    let tokens = terminal.does("kubectl --context east -n testudo-access get secrets -o name");
+    assert_eq!(tokens.lines().count(), 1, "{tokens}");
     let left = terminal.does("kubectl --context east get serviceaccounts,rolebindings,clusterrolebindings,secrets -A -o name");
     assert!(!left.contains("renewal"), "{left}");
 }

@@ -494,6 +494,11 @@ async fn token(call: &mut Call) -> ApiResult<Reply> {
             error,
         ));
     }
+    let limit = call
+        .server
+        .token_limit
+        .load(std::sync::atomic::Ordering::Relaxed);
+    let seconds = seconds.min(limit.into());
     let bound = bound_object(call, &request)?;
     let now = call.server.now().as_second();
     call.server.tokens.drop_expired(now);

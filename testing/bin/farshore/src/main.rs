@@ -86,7 +86,7 @@ enum Command {
         /// Folder of the running lab.
         #[arg(long, default_value = ".farshore", global = true)]
         dir: PathBuf,
-        /// `<cluster> down|up`, `link cut|heal`, `node <cluster>/<node> down|up`, `module <cluster>/<node> missing|loaded`, `restart <process>`, `slow <cluster> <ms>`.
+        /// `<cluster> down|up`, `link cut|heal`, `node <cluster>/<node> down|up`, `module <cluster>/<node> missing|loaded`, `restart <process>`, `slow <cluster> <ms>`, `tokens <cluster> <hours>`.
         ///
         /// `slow <cluster> 0` removes the delay. Labs for Testudo and Ramen also have `store down|up`.
         ///
