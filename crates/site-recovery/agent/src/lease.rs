@@ -157,9 +157,14 @@ async fn store(
             None => all.remove(key),
         };
     }
-    metadata["ownerReferences"] =
-        json!([{"apiVersion": "v1", "kind": "Node", "name": agent.node, "uid": node["uid"]}]);
-    let exists = metadata["resourceVersion"].is_string();
+    let exists = metadata
+        .get("resourceVersion")
+        .is_some_and(Value::is_string);
+    // OpenShift lets only those change an object's owners who may delete it. The Lease of a recreated Node is collected.
+    if !exists {
+        metadata["ownerReferences"] =
+            json!([{"apiVersion": "v1", "kind": "Node", "name": agent.node, "uid": node["uid"]}]);
+    }
     lease["spec"] = json!({
         "holderIdentity": agent.node,
         "leaseDurationSeconds": EXPIRY.as_secs(),

@@ -91,7 +91,7 @@ fn failure(cluster: &str, error: &ReconcileError) -> PointFailure {
         true => (
             POINTS_NOT_PERMITTED,
             format!(
-                "{fact} If a permission is missing, run: kubectl --context {cluster} apply -f charts/zone-points-access.yaml"
+                "{fact} If a permission is missing, apply the file of the installed release. Run: kubectl --context {cluster} apply -f charts/zone-points-access.yaml"
             ),
         ),
         false => (POINT_FAILED, fact),

@@ -55,7 +55,8 @@ async fn the_lease_reports_module_addresses_and_link() {
 
     pair.drbd.set_module("east", "east-1", true);
     pair.drbd.set_latency(Duration::from_millis(30));
-    let target = json!({"metadata": {"annotations": {annotations::PROBE_TARGET: "10.1.0.1:8000"}}});
+    // The agent may not change the owners, so it renews a Lease that has lost them as it is.
+    let target = json!({"metadata": {"annotations": {annotations::PROBE_TARGET: "10.1.0.1:8000"}, "ownerReferences": null}});
     leases
         .patch(&name, &PatchParams::default(), &Patch::Merge(target))
         .await
@@ -67,6 +68,7 @@ async fn the_lease_reports_module_addresses_and_link() {
     );
     assert_eq!(report.link.unwrap().round_trip_micros, Some(60_000));
     assert_ne!(first.spec, second.spec);
+    assert!(second.owner_references().is_empty());
 
     pair.drbd.block_ports(Some(8000..=8000));
     let link = later().await.0.link.unwrap();

@@ -256,6 +256,10 @@ async fn a_strict_vm_gets_a_point_on_demand_from_a_group_snapshot_which_only_its
     points::allow(&lab).await.unwrap();
     let west = &lab.cluster("west").sim;
     group_snapshots::start(west).await.unwrap();
+    // Both points keep it in one Secret, so the second must be allowed to add itself as an owner.
+    let policy = json!({"metadata": {"name": "closed"}, "spec": {"podSelector": {}, "policyTypes": ["Ingress"]}});
+    let policies = lab.objects("west", "NetworkPolicy", "shop");
+    policies.create(policy).await.unwrap();
     for name in ["expires", "update"] {
         let answer = request(&lab, name).await;
         assert_eq!(answer["phase"], "Ready", "{answer}");
