@@ -266,6 +266,10 @@ rules:
   - apiGroups: ["apps"]
     resources: ["daemonsets", "deployments"]
     verbs: ["patch", "delete"]
+  # It deletes none, but OpenShift lets only those add an owner who may delete the object.
+  - apiGroups: ["apps"]
+    resources: ["statefulsets"]
+    verbs: ["delete"]
   - apiGroups: ["batch"]
     resources: ["cronjobs"]
     verbs: ["patch", "delete"]

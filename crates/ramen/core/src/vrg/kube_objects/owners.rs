@@ -30,12 +30,23 @@ pub struct Dependent {
 }
 
 impl Dependent {
-    /// What it takes to read it and its owners, and to patch it.
+    /// What it takes to read it and its owners, and to change its owners on any cluster.
     pub fn permissions(&self) -> Vec<Permission> {
         let owners = self.owners.iter().map(|(kind, _)| ("get", kind));
         let all = owners.chain([("get", &self.resource), ("patch", &self.resource)]);
         all.map(|(verb, kind)| Permission::new(verb, kind, &self.id.namespace))
+            .chain([self.deletion()])
             .collect()
+    }
+
+    /// Whether to try the patch although these permissions are denied. Only some API servers, such as OpenShift's, ask
+    /// for `delete`, and none tells beforehand.
+    pub fn may_succeed_without(&self, denied: &[Permission]) -> bool {
+        denied.iter().all(|it| *it == self.deletion())
+    }
+
+    fn deletion(&self) -> Permission {
+        Permission::new("delete", &self.resource, &self.id.namespace)
     }
 
     /// The merge patch that adds the owners that it lacks. `owners` has what this cluster has of each of [`Self::owners`].
@@ -132,6 +143,10 @@ mod tests {
         let [service] = &dependents(&o, 0)[..] else {
             panic!("only one object is linked");
         };
+        let needs = |verb| Permission::new(verb, &service.resource, &service.id.namespace);
+        assert!(service.permissions().contains(&needs("delete")));
+        assert!(service.may_succeed_without(&[needs("delete")]));
+        assert!(!service.may_succeed_without(&[needs("patch"), needs("delete")]));
         let patch = |live: Value, owner: Value| service.patch(&typed(live), &[typed(owner)]);
         let (labels, owner) = (json!({RESTORE_NAME: "ops--shop--0"}), json!({"uid": "new"}));
         let reference = json!({"apiVersion": "example.com/v1", "kind": "Database", "name": "db", "uid": "new", "controller": true});

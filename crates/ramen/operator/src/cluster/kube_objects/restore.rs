@@ -111,12 +111,17 @@ pub(super) async fn give_owners(cx: &Context, o: &Observed, all: &[Dependent]) -
                 denied.push(permission);
             }
         }
-        if !denied.is_empty() {
-            skipped.push(dependent.id.to_string());
-            lacking.extend(denied);
-        } else if let Err(why) = link(&frame, dependent).await {
-            failed.push(format!("{} did not get its owner ({why})", dependent.id));
+        if dependent.may_succeed_without(&denied) {
+            let Err(why) = link(&frame, dependent).await else {
+                continue;
+            };
+            if denied.is_empty() {
+                failed.push(format!("{} did not get its owner ({why})", dependent.id));
+                continue;
+            }
         }
+        skipped.push(dependent.id.to_string());
+        lacking.extend(denied);
     }
     let mut warnings = Vec::from_iter((!failed.is_empty()).then(|| list(&failed)));
     if !skipped.is_empty() {
