@@ -125,12 +125,9 @@ pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
                 );
             }
             "Secret" | "Route" | "OAuthClient" => entrance.push(object),
-            // No permission names it, so OLM would not make it.
+            // OLM creates only the accounts that a permission names, and its validators refuse a Deployment's account as a file.
             "ServiceAccount" if console.contains(object) => {
-                files.insert(
-                    format!("deploy/olm/manifests/{}.serviceaccount.yaml", name(object)),
-                    yaml([object])?,
-                );
+                install["permissions"] = json!([{"serviceAccountName": name(object), "rules": []}]);
             }
             // OLM binds roles to service accounts only.
             "ClusterRoleBinding" if binds_group(object) => {

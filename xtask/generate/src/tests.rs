@@ -123,6 +123,27 @@ fn the_containerfile_and_the_pages_name_the_current_images_and_versions() {
     }
 }
 
+/// `operator-sdk bundle validate` refuses a bundle with the file of a Deployment's account.
+#[test]
+fn olm_creates_the_account_of_every_deployment_in_the_bundle() {
+    let mut bundle = manifests::render().unwrap();
+    bundle.retain(|path, _| path.starts_with("deploy/olm/manifests/"));
+    let parse = |text: &String| serde_saphyr::from_str::<serde_json::Value>(text).unwrap();
+    let objects = Vec::from_iter(bundle.values().map(parse));
+    let of_kind = |kind: &str| objects.iter().find(|object| object["kind"] == kind);
+    assert_eq!(of_kind("ServiceAccount"), None);
+    let install = &of_kind("ClusterServiceVersion").unwrap()["spec"]["install"]["spec"];
+    let granted =
+        ["permissions", "clusterPermissions"].map(|list| &install[list][0]["serviceAccountName"]);
+    for deployment in install["deployments"].as_array().unwrap() {
+        let account = &deployment["spec"]["template"]["spec"]["serviceAccountName"];
+        assert!(
+            account.is_string() && granted.contains(&account),
+            "{account}"
+        );
+    }
+}
+
 #[test]
 fn the_reference_of_kinds_is_in_step_with_the_types() {
     let written = std::fs::read_to_string(crd_docs::path()).unwrap();
