@@ -20,6 +20,7 @@ pub(crate) mod write;
 mod write_admission;
 mod write_decoding;
 mod write_escalation;
+mod write_owners;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -206,6 +206,7 @@ impl Writer<'_> {
             self.check(&new, None, Endpoint::Main)?;
             self.drop_nulls(&mut new, managed);
             self.warn(&new, None);
+            self.may_set_owners(&new, None, Endpoint::Main)?;
             if let Some(attributes) = attributes {
                 // By now a name that was only made up is known.
                 let attributes = Attributes {
@@ -407,6 +408,7 @@ impl Writer<'_> {
             self.drop_nulls(&mut new, managed);
             self.warn(&new, Some(&old));
         }
+        self.may_set_owners(&new, Some(&old), endpoint)?;
         if let Some(attributes) = &attributes {
             attributes
                 .validate(Some(&new), Some(&old), &mut self.warnings)

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use crate::admission::{MUTATING, Seen, World, message, patch, webhook};
-use crate::wire::{Answer, JSON, ask};
+use crate::wire::{Answer, JSON, MAPS, ask};
 
 const ROLES: &str = "/apis/rbac.authorization.k8s.io/v1/namespaces/default/roles";
 const BINDINGS: &str = "/apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings";
@@ -209,4 +209,49 @@ async fn what_is_taken_out_of_a_default_role_nobody_has_any_more() {
     assert_eq!(code, 200, "{body}");
     let after = by("ada", &world.server, Method::POST, review, &asked).await;
     assert_eq!(after.code, 403, "{}", after.body);
+}
+
+#[tokio::test(start_paused = true)]
+async fn changing_owners_takes_delete_and_blocking_one_takes_its_finalizers() {
+    let world = guarded().await;
+    let grant = async |verbs: &[&str], of_finalizers: &str| {
+        let rules = [
+            rule("", "configmaps", verbs),
+            rule("", "serviceaccounts/finalizers", &[of_finalizers]),
+        ];
+        let (path, body) = (format!("{ROLES}/ada"), role("ada", json!(rules)));
+        let (code, body, _) = world.send(Method::PUT, &path, JSON, body).await;
+        assert_eq!(code, 200, "{body}");
+    };
+    // A dry run leaves the object as it was, and the garbage collector has nothing to find.
+    let (create, update) = (format!("{MAPS}?dryRun=All"), format!("{MAPS}/a?dryRun=All"));
+    let write = async |method: Method, path: &str, name: &str, kind: &str, blocks: bool| {
+        let owner = json!({"apiVersion": "v1", "kind": kind, "name": "default", "uid": "1", "blockOwnerDeletion": blocks});
+        let body = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "ownerReferences": [owner]}});
+        let answer = by("ada", &world.server, method, path, &body).await;
+        format!("{} {}", answer.code, message(&answer.body))
+    };
+    let plain = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}});
+    assert_eq!(world.send(Method::POST, MAPS, JSON, plain).await.0, 201);
+    let account = "ServiceAccount";
+
+    grant(&["create", "update"], "get").await;
+    assert_eq!(
+        write(Method::POST, &create, "b", account, false).await,
+        "201 "
+    );
+    assert_eq!(
+        write(Method::PUT, &update, "a", account, false).await,
+        "403 configmaps \"a\" is forbidden: cannot set an ownerRef on a resource you can't delete: , <nil>"
+    );
+    let refused = write(Method::POST, &create, "b", account, true).await;
+    assert!(refused.contains("can't set finalizers on"), "{refused}");
+
+    grant(&["create", "update", "delete"], "update").await;
+    assert_eq!(
+        write(Method::PUT, &update, "a", account, true).await,
+        "200 "
+    );
+    let refused = write(Method::POST, &create, "b", "Unknown", true).await;
+    assert!(refused.contains("cannot find RESTMapping"), "{refused}");
 }

@@ -212,6 +212,8 @@ impl ControlPlane {
                 "--token-auth-file=tokens.csv",
                 "--authorization-mode=RBAC",
                 "--allow-privileged",
+                // As on OpenShift, and on the embedded server.
+                "--enable-admission-plugins=OwnerReferencesPermissionEnforcement",
                 &format!("--disable-admission-plugins={WITHOUT_ADMISSION}"),
                 "--audit-policy-file=audit-policy.yaml",
                 "--audit-log-path=audit.log",

@@ -133,6 +133,7 @@ impl RealServer {
                 "--token-auth-file=tokens.csv",
                 "--authorization-mode=RBAC",
                 "--allow-privileged",
+                "--enable-admission-plugins=OwnerReferencesPermissionEnforcement",
                 // What the tests' server does not do: those are controllers or schedulers there.
                 "--disable-admission-plugins=TaintNodesByCondition,StorageObjectInUseProtection",
                 "--profiling=false",
