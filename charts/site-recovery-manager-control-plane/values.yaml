@@ -21,6 +21,12 @@ webhook:
 # Listen address for Prometheus metrics, over HTTP; the port stays 8080. Empty turns them off.
 metrics:
   address: 0.0.0.0:8080
+# A PodMonitor and alerts for the Prometheus Operator. The zone controller passes on its own values.
+monitoring:
+  # true, false, or auto: where its CRDs exist.
+  enabled: auto
+  labels: {}
+  runbookBaseURL: docs
 resources:
   requests:
     cpu: 50m

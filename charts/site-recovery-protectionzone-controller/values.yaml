@@ -21,7 +21,8 @@ metrics:
   address: 0.0.0.0:8080
 # For the Prometheus Operator.
 monitoring:
-  # A PodMonitor and alerts for this controller and the zones' managers. For the sites, set workload.monitoring.
+  # A PodMonitor and alerts for this controller, and for each zone's manager in the zone's namespace.
+  # For the sites, set workload.monitoring.
   # true, false, or auto: where its CRDs exist.
   enabled: auto
   # Added to these objects, for the selectors of your Prometheus.

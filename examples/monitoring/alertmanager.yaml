@@ -7,7 +7,7 @@ route:
     - receiver: farshore
       matchers:
         - alertname =~ "(SiteRecovery|Testudo|Ramen|RecoveryPlan|Farshore).+"
-      group_by: [alertname, namespace]
+      group_by: [alertname, namespace, exported_namespace]
       # An approval times out after 15 minutes by default, so do not wait for the usual 5.
       group_wait: 10s
       group_interval: 1m

@@ -16,6 +16,7 @@ spec:
   podMetricsEndpoints:
     - port: metrics
       # The label namespace of a sample is that of its object, not that of the pod.
+      # OpenShift overrides this, and the object's is then in exported_namespace. So the rules read both.
       honorLabels: true
 ---
 apiVersion: monitoring.coreos.com/v1
@@ -33,51 +34,51 @@ spec:
     - name: farshore-plans
       rules:
         - alert: RecoveryPlanNotReady
-          expr: min by (namespace, plan) (farshore_plan_ready) == 0
+          expr: min by (namespace, exported_namespace, plan) (farshore_plan_ready) == 0
           for: 10m
           labels: { severity: warning }
           annotations:
-            summary: {{`"A check of RecoveryPlan {{ $labels.namespace }}/{{ $labels.plan }} does not pass"`}}
+            summary: {{`"A check of RecoveryPlan {{ or $labels.exported_namespace $labels.namespace }}/{{ $labels.plan }} does not pass"`}}
             description: "Run: kubectl dr readiness"
             runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/plans.md#check-readiness"
         - alert: RecoveryPlanNotVerified
-          expr: min by (namespace, plan) (farshore_plan_verified == 0 or time() - farshore_plan_last_verified_timestamp_seconds > {{ .Values.monitoring.maxTestAgeDays }} * 86400)
+          expr: min by (namespace, exported_namespace, plan) (farshore_plan_verified == 0 or time() - farshore_plan_last_verified_timestamp_seconds > {{ .Values.monitoring.maxTestAgeDays }} * 86400)
           for: 1h
           labels: { severity: warning }
           annotations:
-            summary: {{`"The last test of RecoveryPlan {{ $labels.namespace }}/{{ $labels.plan }} failed, is too old, or came before a change"`}}
-            description: {{`"Run: kubectl -n {{ $labels.namespace }} describe recoveryplan {{ $labels.plan }}"`}}
+            summary: {{`"The last test of RecoveryPlan {{ or $labels.exported_namespace $labels.namespace }}/{{ $labels.plan }} failed, is too old, or came before a change"`}}
+            description: {{`"Run: kubectl -n {{ or $labels.exported_namespace $labels.namespace }} describe recoveryplan {{ $labels.plan }}"`}}
             runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/plans.md#test"
         - alert: RecoveryPlanApprovalWaiting
-          expr: max by (namespace, plan, run, step) (farshore_plan_approval_deadline_timestamp_seconds)
+          expr: max by (namespace, exported_namespace, plan, run, step) (farshore_plan_approval_deadline_timestamp_seconds)
           labels: { severity: critical }
           annotations:
-            summary: {{`"RecoveryPlan {{ $labels.namespace }}/{{ $labels.plan }} waits for the approval of step {{ $labels.step }}"`}}
-            description: {{`"The step fails at {{ $value | humanizeTimestamp }}. Run: kubectl dr -n {{ $labels.namespace }} run approve {{ $labels.run }} {{ $labels.step }}"`}}
+            summary: {{`"RecoveryPlan {{ or $labels.exported_namespace $labels.namespace }}/{{ $labels.plan }} waits for the approval of step {{ $labels.step }}"`}}
+            description: {{`"The step fails at {{ $value | humanizeTimestamp }}. Run: kubectl dr -n {{ or $labels.exported_namespace $labels.namespace }} run approve {{ $labels.run }} {{ $labels.step }}"`}}
             runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/plans/run.md#3-approve"
         # Only a failure of the last hour starts such an alert, so old records do not page after an upgrade. ALERTS then keeps
         # it firing until a later success. That success is remembered for longer than the alert, because it may be deleted.
         - alert: RecoveryPlanRunFailed
           expr: >-
-            max by (namespace, plan, run, mode) ((farshore_plan_run_end_timestamp_seconds{mode!="Test", result="Failed"} > time() - 3600
-            or farshore_plan_run_end_timestamp_seconds{mode!="Test", result="Failed"} and on (namespace, run) last_over_time(ALERTS{alertname="RecoveryPlanRunFailed"}[1d]))
+            max by (namespace, exported_namespace, plan, run, mode) ((farshore_plan_run_end_timestamp_seconds{mode!="Test", result="Failed"} > time() - 3600
+            or farshore_plan_run_end_timestamp_seconds{mode!="Test", result="Failed"} and on (namespace, exported_namespace, run) last_over_time(ALERTS{alertname="RecoveryPlanRunFailed"}[1d]))
             unless farshore_plan_run_end_timestamp_seconds{mode!="Test", result="Failed"}
-            < on (namespace, plan) group_left () max by (namespace, plan) (max_over_time(farshore_plan_run_end_timestamp_seconds{mode!="Test", result="Completed"}[2d])))
+            < on (namespace, exported_namespace, plan) group_left () max by (namespace, exported_namespace, plan) (max_over_time(farshore_plan_run_end_timestamp_seconds{mode!="Test", result="Completed"}[2d])))
           labels: { severity: critical }
           annotations:
-            summary: {{`"{{ $labels.mode }} run {{ $labels.run }} of RecoveryPlan {{ $labels.namespace }}/{{ $labels.plan }} has failed"`}}
-            description: {{`"Its record shows where each workload is. Run: kubectl dr -n {{ $labels.namespace }} run status {{ $labels.run }}"`}}
+            summary: {{`"{{ $labels.mode }} run {{ $labels.run }} of RecoveryPlan {{ or $labels.exported_namespace $labels.namespace }}/{{ $labels.plan }} has failed"`}}
+            description: {{`"Its record shows where each workload is. Run: kubectl dr -n {{ or $labels.exported_namespace $labels.namespace }} run status {{ $labels.run }}"`}}
             runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/plans/run.md#if-it-differs"
         - alert: RecoveryPlanTestFailed
           expr: >-
-            max by (namespace, plan, run) ((farshore_plan_run_end_timestamp_seconds{mode="Test", result="Failed"} > time() - 3600
-            or farshore_plan_run_end_timestamp_seconds{mode="Test", result="Failed"} and on (namespace, run) last_over_time(ALERTS{alertname="RecoveryPlanTestFailed"}[1d]))
+            max by (namespace, exported_namespace, plan, run) ((farshore_plan_run_end_timestamp_seconds{mode="Test", result="Failed"} > time() - 3600
+            or farshore_plan_run_end_timestamp_seconds{mode="Test", result="Failed"} and on (namespace, exported_namespace, run) last_over_time(ALERTS{alertname="RecoveryPlanTestFailed"}[1d]))
             unless farshore_plan_run_end_timestamp_seconds{mode="Test", result="Failed"}
-            < on (namespace, plan) group_left () max by (namespace, plan) (max_over_time(farshore_plan_run_end_timestamp_seconds{mode="Test", result="Completed"}[2d])))
+            < on (namespace, exported_namespace, plan) group_left () max by (namespace, exported_namespace, plan) (max_over_time(farshore_plan_run_end_timestamp_seconds{mode="Test", result="Completed"}[2d])))
           labels: { severity: warning }
           annotations:
-            summary: {{`"Test {{ $labels.run }} of RecoveryPlan {{ $labels.namespace }}/{{ $labels.plan }} has failed"`}}
-            description: {{`"Run: kubectl dr -n {{ $labels.namespace }} run status {{ $labels.run }}"`}}
+            summary: {{`"Test {{ $labels.run }} of RecoveryPlan {{ or $labels.exported_namespace $labels.namespace }}/{{ $labels.plan }} has failed"`}}
+            description: {{`"Run: kubectl dr -n {{ or $labels.exported_namespace $labels.namespace }} run status {{ $labels.run }}"`}}
             runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/plans/test.md#see-the-result"
         - alert: RecoveryPlanOperatorDown
           expr: absent(farshore_build_info{process="plan-operator"})

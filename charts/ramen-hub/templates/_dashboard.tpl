@@ -18,22 +18,22 @@ same file.
 {{- /* The first 12 rows of the grid. */}}
 {{- define "farshore.dashboard.applications" -}}
 {"type": "stat", "title": "Applications", "gridPos": {"x": 0, "y": 0, "w": 6, "h": 4}, "datasource": {"type": "prometheus", "uid": "${datasource}"},
- "targets": [{"refId": "A", "expr": "count(min by (engine, namespace, name) (farshore_application_protected{engine=~\"$engine\"}))", "instant": true}],
+ "targets": [{"refId": "A", "expr": "count(min by (engine, namespace, exported_namespace, name) (farshore_application_protected{engine=~\"$engine\"}))", "instant": true}],
  "fieldConfig": {"defaults": {"unit": "none", "color": {"mode": "fixed", "fixedColor": "text"}}}},
 {"type": "stat", "title": "Not protected", "gridPos": {"x": 6, "y": 0, "w": 6, "h": 4}, "datasource": {"type": "prometheus", "uid": "${datasource}"},
- "targets": [{"refId": "A", "expr": "sum(1 - min by (engine, namespace, name) (farshore_application_protected{engine=~\"$engine\"}))", "instant": true}],
+ "targets": [{"refId": "A", "expr": "sum(1 - min by (engine, namespace, exported_namespace, name) (farshore_application_protected{engine=~\"$engine\"}))", "instant": true}],
  "fieldConfig": {"defaults": {"unit": "none", "thresholds": {"mode": "absolute", "steps": [{"color": "green", "value": null}, {"color": "red", "value": 1}]}}}},
 {"type": "stat", "title": "Worst RPO", "gridPos": {"x": 12, "y": 0, "w": 6, "h": 4}, "datasource": {"type": "prometheus", "uid": "${datasource}"},
  "targets": [{"refId": "A", "expr": "max(farshore_application_rpo_seconds{engine=~\"$engine\"})", "instant": true}],
  "fieldConfig": {"defaults": {"unit": "s", "color": {"mode": "fixed", "fixedColor": "text"}}}},
 {"type": "stat", "title": "Not tested in 30 days", "gridPos": {"x": 18, "y": 0, "w": 6, "h": 4}, "datasource": {"type": "prometheus", "uid": "${datasource}"},
- "targets": [{"refId": "A", "expr": "sum(time() - max by (engine, namespace, name) (max_over_time(farshore_application_last_verified_timestamp_seconds{engine=~\"$engine\"}[30d])) > bool 30 * 86400 and min by (engine, namespace, name) (farshore_application_protected{engine=~\"$engine\"}))", "instant": true}],
+ "targets": [{"refId": "A", "expr": "sum(time() - max by (engine, namespace, exported_namespace, name) (max_over_time(farshore_application_last_verified_timestamp_seconds{engine=~\"$engine\"}[30d])) > bool 30 * 86400 and min by (engine, namespace, exported_namespace, name) (farshore_application_protected{engine=~\"$engine\"}))", "instant": true}],
  "fieldConfig": {"defaults": {"unit": "none", "thresholds": {"mode": "absolute", "steps": [{"color": "green", "value": null}, {"color": "red", "value": 1}]}}}},
 {"type": "state-timeline", "title": "Protection", "gridPos": {"x": 0, "y": 4, "w": 12, "h": 8}, "datasource": {"type": "prometheus", "uid": "${datasource}"},
- "targets": [{"refId": "A", "expr": "min by (engine, namespace, name) (farshore_application_protected{engine=~\"$engine\"})", "legendFormat": {{`"{{namespace}}/{{name}}"`}}}],
+ "targets": [{"refId": "A", "expr": "label_replace(min by (engine, namespace, exported_namespace, name) (farshore_application_protected{engine=~\"$engine\"}), \"namespace\", \"$1\", \"exported_namespace\", \"(.+)\")", "legendFormat": {{`"{{namespace}}/{{name}}"`}}}],
  "fieldConfig": {"defaults": {"color": {"mode": "fixed"}, "mappings": [{"type": "value", "options": {"0": {"text": "not protected", "color": "red"}, "1": {"text": "protected", "color": "green"}}}]}}},
 {"type": "timeseries", "title": "RPO", "gridPos": {"x": 12, "y": 4, "w": 12, "h": 8}, "datasource": {"type": "prometheus", "uid": "${datasource}"},
- "targets": [{"refId": "A", "expr": "max by (engine, namespace, name) (farshore_application_rpo_seconds{engine=~\"$engine\"})", "legendFormat": {{`"{{namespace}}/{{name}}"`}}}],
+ "targets": [{"refId": "A", "expr": "label_replace(max by (engine, namespace, exported_namespace, name) (farshore_application_rpo_seconds{engine=~\"$engine\"}), \"namespace\", \"$1\", \"exported_namespace\", \"(.+)\")", "legendFormat": {{`"{{namespace}}/{{name}}"`}}}],
  "fieldConfig": {"defaults": {"unit": "s", "min": 0}}}
 {{- end }}
 

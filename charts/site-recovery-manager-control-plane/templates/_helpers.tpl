@@ -23,3 +23,15 @@ namespaceSelector:
   matchLabels:
     kubernetes.io/metadata.name: {{ .Release.Namespace }}
 {{- end }}
+
+{{/* Not empty if the chart has its monitor and alerts. */}}
+{{- define "site-recovery-manager-control-plane.monitoring" -}}
+{{- if eq (toJson (.Values.monitoring).enabled) `"auto"` -}}
+{{- $apis := .Capabilities.APIVersions -}}
+{{- if and (.Values.metrics).address (has "monitoring.coreos.com/v1/PodMonitor" $apis) (has "monitoring.coreos.com/v1/PrometheusRule" $apis) -}}
+true
+{{- end -}}
+{{- else if (.Values.monitoring).enabled -}}
+true
+{{- end -}}
+{{- end }}

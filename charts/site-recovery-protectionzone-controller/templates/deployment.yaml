@@ -64,6 +64,17 @@ spec:
                 workload:
                   {{- toYaml . | nindent 18 }}
                 {{- end }}
+            # Never `true`: the controller sees for itself whether the hub has the CRDs, and no zone depends on them.
+            - name: MANAGER_MONITORING
+              value: |
+                enabled: {{ if (.Values.monitoring).enabled }}auto{{ else }}false{{ end }}
+                runbookBaseURL: {{ (.Values.monitoring).runbookBaseURL | default "docs" | quote }}
+                {{- if (.Values.monitoring).labels }}
+                labels:
+                  {{- range $key, $value := .Values.monitoring.labels }}
+                  {{ $key | quote }}: {{ $value | quote }}
+                  {{- end }}
+                {{- end }}
             {{- with (.Values.metrics).address }}
             - name: METRICS_ADDRESS
               value: {{ . | quote }}

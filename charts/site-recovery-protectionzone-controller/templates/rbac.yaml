@@ -46,6 +46,10 @@ rules:
   - apiGroups: ["rbac.authorization.k8s.io"]
     resources: ["roles", "rolebindings"]
     verbs: ["get", "create", "patch", "delete"]
+  - apiGroups: ["monitoring.coreos.com"]
+    resources: ["podmonitors", "prometheusrules"]
+    resourceNames: ["site-recovery-manager"]
+    verbs: ["get", "create", "patch", "delete"]
   # What the manager is granted: Kubernetes lets nobody grant what they do not hold.
   - apiGroups: ["siterecovery.trilio.io"]
     resources:

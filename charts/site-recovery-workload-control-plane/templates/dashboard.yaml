@@ -30,7 +30,7 @@ data:
          "targets": [{"refId": "A", "expr": "sum(1 - siterecovery_agent_ready)", "instant": true}],
          "fieldConfig": {"defaults": {"unit": "none", "thresholds": {"mode": "absolute", "steps": [{"color": "green", "value": null}, {"color": "red", "value": 1}]}}}},
         {"type": "timeseries", "title": "Data that is not replicated, 10 largest VMs", "gridPos": {"x": 0, "y": 4, "w": 12, "h": 8}, "datasource": {"type": "prometheus", "uid": "${datasource}"},
-         "targets": [{"refId": "A", "expr": "topk(10, sum by (namespace, vm) (siterecovery_drbd_out_of_sync_bytes))", "legendFormat": {{`"{{namespace}}/{{vm}}"`}}}],
+         "targets": [{"refId": "A", "expr": "label_replace(topk(10, sum by (namespace, exported_namespace, vm) (siterecovery_drbd_out_of_sync_bytes)), \"namespace\", \"$1\", \"exported_namespace\", \"(.+)\")", "legendFormat": {{`"{{namespace}}/{{vm}}"`}}}],
          "fieldConfig": {"defaults": {"unit": "bytes", "min": 0}}},
         {"type": "state-timeline", "title": "Nodes", "gridPos": {"x": 12, "y": 4, "w": 12, "h": 8}, "datasource": {"type": "prometheus", "uid": "${datasource}"},
          "targets": [{"refId": "A", "expr": "min by (node) (siterecovery_node_ready)", "legendFormat": {{`"{{node}}"`}}}],

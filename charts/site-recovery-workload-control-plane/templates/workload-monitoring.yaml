@@ -23,6 +23,7 @@ spec:
   podMetricsEndpoints:
     - port: metrics
       # The label namespace of a sample is that of its object, not that of the pod.
+      # OpenShift overrides this, and the object's is then in exported_namespace. So the rules read both.
       honorLabels: true
 ---
 apiVersion: monitoring.coreos.com/v1
@@ -44,14 +45,14 @@ spec:
           for: 5m
           labels: { severity: warning }
           annotations:
-            summary: {{`"{{ $labels.namespace }}/{{ $labels.vm }}: disk {{ $labels.volume }} is not replicated"`}}
+            summary: {{`"{{ or $labels.exported_namespace $labels.namespace }}/{{ $labels.vm }}: disk {{ $labels.volume }} is not replicated"`}}
             description: "New writes are on one site only. See the ProtectionRequest's condition Connected."
             runbook_url: "{{ $docs }}/operations/monitoring.md#replication-has-stopped"
         - alert: SiteRecoverySplitBrain
           expr: siterecovery_drbd_split_brain == 1
           labels: { severity: critical }
           annotations:
-            summary: {{`"{{ $labels.namespace }}/{{ $labels.vm }}: both sites wrote to its disks"`}}
+            summary: {{`"{{ or $labels.exported_namespace $labels.namespace }}/{{ $labels.vm }}: both sites wrote to its disks"`}}
             description: "Replication has stopped until you choose the side to keep."
             runbook_url: "{{ $docs }}/site-recovery/troubleshooting.md#split-brain"
         - alert: SiteRecoveryNodeStuckNotReady

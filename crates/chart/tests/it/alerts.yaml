@@ -265,3 +265,48 @@ tests:
         exp_samples:
           - { labels: '{alertname="SiteRecoveryWitnessNotArmed", group="cut"}', value: 1 }
           - { labels: '{alertname="SiteRecoveryGuestsPaused", group="cut"}', value: 1 }
+
+  - name: with OpenShift's labels, alerts name the object's namespace, and plans of one name stay apart
+    interval: 1m
+    input_series:
+      - series: farshore_plan_run_end_timestamp_seconds{namespace="system", exported_namespace="a", plan="shop", run="one", mode="Planned", result="Failed"}
+        values: 0x100
+      - series: farshore_plan_run_end_timestamp_seconds{namespace="system", exported_namespace="b", plan="shop", run="one", mode="Planned", result="Completed"}
+        values: _x10 600x90
+      - series: siterecovery_drbd_split_brain{namespace="system", exported_namespace="shop", vm="db01"}
+        values: 1x100
+    alert_rule_test:
+      - alertname: RecoveryPlanRunFailed
+        eval_time: 90m
+        exp_alerts:
+          - exp_labels: { namespace: system, exported_namespace: a, plan: shop, run: one, mode: Planned, severity: critical }
+            exp_annotations:
+              summary: Planned run one of RecoveryPlan a/shop has failed
+              description: "Its record shows where each workload is. Run: kubectl dr -n a run status one"
+              runbook_url: docs/plans/run.md#if-it-differs
+      - alertname: SiteRecoverySplitBrain
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { namespace: system, exported_namespace: shop, vm: db01, severity: critical }
+            exp_annotations:
+              summary: "shop/db01: both sites wrote to its disks"
+              description: Replication has stopped until you choose the side to keep.
+              runbook_url: docs/site-recovery/troubleshooting.md#split-brain
+
+  - name: the zone controller and a manager count as down only by their own metrics, and a zone's rules ignore other zones
+    interval: 1m
+    input_series:
+      - { series: 'farshore_build_info{process="protectionzone"}', values: 1x9 stale _x49 1x40 }
+      - { series: 'siterecovery_zone_ready{zone="metro"}', values: 1x9 stale _x49 1x40 }
+      - { series: 'siterecovery_ports_total{zone="metro"}', values: _x70 100x30 }
+      - { series: 'siterecovery_ports_total{zone="other"}', values: 100x100 }
+      - { series: 'siterecovery_rpo_violated{zone="other", group="shop"}', values: 1x100 }
+    promql_expr_test:
+      - expr: count by (alertname, zone) (ALERTS{alertname=~"SiteRecovery(.*Silent|RPOViolated)", alertstate="firing"})
+        eval_time: 55m
+        exp_samples:
+          - { labels: '{alertname="SiteRecoveryManagerSilent", zone="metro"}', value: 1 }
+          - { labels: '{alertname="SiteRecoveryZoneControllerSilent", zone="metro"}', value: 1 }
+      - expr: ALERTS{alertname=~"SiteRecovery(.*Silent|RPOViolated)"}
+        eval_time: 75m
+        exp_samples: []

@@ -5,7 +5,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use farshore_chart::{Chart, PROTECTIONZONE_CONTROLLER, Release, WORKLOAD_CONTROL_PLANE, merged};
+use farshore_chart::{
+    Chart, MANAGER_CONTROL_PLANE, PROTECTIONZONE_CONTROLLER, Release, WORKLOAD_CONTROL_PLANE,
+    merged,
+};
 use farshore_needs::needs;
 use serde_json::{Value, json};
 
@@ -130,20 +133,65 @@ const MONITORING_KINDS: [&str; 3] = ["PodMonitor", "PrometheusRule", "ServiceMon
 fn alerts_are_on_where_their_crds_exist_unless_they_are_turned_off() {
     let off = json!({ "monitoring": { "enabled": false } });
     for name in Chart::names() {
-        // The controller's chart has the managers' alerts.
-        let expected = if name == farshore_chart::MANAGER_CONTROL_PLANE {
-            0
-        } else {
-            2
-        };
         let count = |kinds: &[&str], values: &Value| monitored(&name, kinds, values).1.len();
-        assert_eq!(count(&MONITORING_KINDS, &json!({})), expected, "{name}");
+        assert_eq!(count(&MONITORING_KINDS, &json!({})), 2, "{name}");
         assert_eq!(count(&MONITORING_KINDS, &off), 0, "{name}");
         assert_eq!(
             count(&["PodMonitor", "ServiceMonitor"], &json!({})),
             0,
             "{name}"
         );
+    }
+}
+
+/// The rules among a chart's objects, each as its name and its text.
+fn rule_texts(objects: &[Value]) -> Vec<(&Value, String)> {
+    let groups = objects.iter().flat_map(|m| items(&m["spec"]["groups"]));
+    let rules = groups.flat_map(|group| items(&group["rules"]));
+    Vec::from_iter(rules.map(|rule| (&rule["alert"], rule.to_string())))
+}
+
+/// OpenShift ignores a monitor's `namespaceSelector`, and shows a rule only the series that were scraped in its namespace.
+#[test]
+fn monitors_and_rules_need_nothing_of_another_namespace() {
+    for chart in Chart::names() {
+        for object in render_in(&chart, "system", &everything()) {
+            if object["apiVersion"] == "monitoring.coreos.com/v1" {
+                let selector = &object["spec"]["namespaceSelector"];
+                let own = json!({ "matchNames": ["system"] });
+                assert!(selector.is_null() || *selector == own, "{chart}");
+                assert_eq!(object["metadata"]["namespace"], "system", "{chart}");
+            }
+        }
+    }
+    // Only Site Recovery's metrics come from several namespaces.
+    let reference = fs::read_to_string(repository().join("docs/reference/metrics.md")).unwrap();
+    for (chart, process) in [
+        (PROTECTIONZONE_CONTROLLER, "zone controller"),
+        (MANAGER_CONTROL_PLANE, "zone manager"),
+        (WORKLOAD_CONTROL_PLANE, "workload manager"),
+    ] {
+        let heading = format!("| {process}'s metric");
+        let mut paragraphs = reference.split("\n\n");
+        let table = paragraphs.find(|text| text.starts_with(&heading)).unwrap();
+        for (alert, text) in rule_texts(&render_in(chart, "system", &everything())) {
+            let words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
+            for metric in words.filter(|word| word.starts_with("siterecovery_")) {
+                assert!(table.contains(&format!("`{metric}`")), "{alert}: {metric}");
+            }
+        }
+    }
+}
+
+/// OpenShift gives every series the namespace of its pod, and renames the series' own label to `exported_namespace`.
+#[test]
+fn a_rule_on_objects_of_other_namespaces_reads_the_exported_namespace_too() {
+    for (alert, text) in rule_texts(&render_all(&everything())) {
+        if text.contains("farshore_plan_") || text.contains("siterecovery_drbd_") {
+            let exported = text.matches("exported_namespace").count();
+            let plain = text.matches("namespace").count() - exported;
+            assert!(exported > 0 && exported == plain, "{alert}");
+        }
     }
 }
 

@@ -71,7 +71,7 @@ pub fn object(value: &mut Value) {
 }
 
 /// The variables whose values stay.
-const SETTINGS: [&str; 12] = [
+const SETTINGS: [&str; 13] = [
     "ANCHOR_IMAGE",
     "CLUSTER_NAME",
     "IMAGE_PULL_SECRETS",
@@ -79,6 +79,7 @@ const SETTINGS: [&str; 12] = [
     "IMAGE_TAG",
     "RAMEN_TRANSPORT",
     "STACK_VALUES",
+    "MANAGER_MONITORING",
     "MANAGER_USERS",
     "RUST_LOG",
     "WATCH_NAMESPACE",

@@ -18,7 +18,7 @@ use farshore_site_recovery_core::zone::permissions::Permission;
 use farshore_site_recovery_core::zone::probe::{
     Answer, Apis, Credential, Facts, ProbeResults, Scc, judge,
 };
-use farshore_site_recovery_core::zone::{Claim, Cluster, Details, Fault, lvms};
+use farshore_site_recovery_core::zone::{Claim, Cluster, Details, Fault, Site, lvms};
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::authorization::v1::ResourceRule;
 use k8s_openapi::api::core::v1::Namespace;
@@ -34,6 +34,10 @@ const RULES_REVIEW: Kind = kind(
     "selfsubjectrulesreviews",
 );
 const MONITORING_GROUP: &str = "monitoring.coreos.com";
+/// The name of the PodMonitor and the PrometheusRule in the manager's chart.
+const MANAGER_MONITOR: &str = "site-recovery-manager";
+/// The same in the workload chart.
+const WORKLOAD_MONITOR: &str = "site-recovery-workload";
 const SCC: Kind = kind(
     "security.openshift.io/v1",
     "SecurityContextConstraints",
@@ -289,13 +293,22 @@ async fn review(client: &ClusterClient, kind: Kind, spec: Value) -> Result<Value
     Ok(client.json(kind, "").create_new(&review).await?["status"].take())
 }
 
-/// The Prometheus Operator's kinds on a site. None without `zone-monitoring-access.yaml`.
-pub async fn monitoring_apis(client: &ClusterClient) -> Result<Vec<String>> {
+/// The Prometheus Operator's kinds on the hub or a site. None without the permission for the objects of its chart, which
+/// `zone-monitoring-access.yaml` grants on a site.
+pub async fn monitoring_apis(client: &ClusterClient, site: &Site) -> Result<Vec<String>> {
     let groups = client.at("/apis").await?.unwrap_or_default();
-    monitoring_apis_among(client, &groups).await
+    let name = match site {
+        Site::Hub => MANAGER_MONITOR,
+        Site::Cluster(_) => WORKLOAD_MONITOR,
+    };
+    monitoring_apis_among(client, &groups, name).await
 }
 
-async fn monitoring_apis_among(client: &ClusterClient, groups: &Value) -> Result<Vec<String>> {
+async fn monitoring_apis_among(
+    client: &ClusterClient,
+    groups: &Value,
+    name: &str,
+) -> Result<Vec<String>> {
     // The 404 for a group that is not served is no Status, and would count as an error.
     if !items(&groups["groups"]).any(|group| group["name"] == MONITORING_GROUP) {
         return Ok(Vec::new());
@@ -306,7 +319,7 @@ async fn monitoring_apis_among(client: &ClusterClient, groups: &Value) -> Result
         .unwrap_or_default();
     for resource in ["podmonitors", "prometheusrules"] {
         let permission = Permission::new(MONITORING_GROUP, resource, "patch");
-        if !allowed(client, &permission, Some("site-recovery-workload")).await? {
+        if !allowed(client, &permission, Some(name)).await? {
             return Ok(Vec::new());
         }
     }
@@ -319,7 +332,7 @@ async fn apis(client: &ClusterClient) -> Result<(Apis, bool, Vec<String>)> {
     let find = |name: &str| items(&groups["groups"]).find(|group| group["name"] == name);
     let openshift = find("security.openshift.io").is_some();
     let has_lvms = find(lvms::GROUP).is_some();
-    let monitoring = monitoring_apis_among(client, &groups).await?;
+    let monitoring = monitoring_apis_among(client, &groups, WORKLOAD_MONITOR).await?;
     let with = |kubevirt: Option<String>| {
         (
             Apis {

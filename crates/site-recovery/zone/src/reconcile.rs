@@ -26,7 +26,7 @@ use crate::claim::{self, Owner};
 use crate::context::Zones;
 use crate::observe::Seen;
 use crate::wanted::{self, Inputs, Wanted};
-use crate::{Result, agents, certificate, hand_over, policy, release};
+use crate::{Result, agents, certificate, hand_over, policy, probe, release};
 
 /// Time for all that is done on one cluster: some 40 requests in a row, each perhaps seconds late. A cluster that
 /// becomes unreachable fails sooner, at the timeout of one request.
@@ -267,13 +267,16 @@ impl Zones {
                 return (crds, None);
             }
             let (certificate, bundle) = self.certify(&client, seen, site).await;
-            let wanted = self.wanted(&seen.observed, site, bundle);
             let zone = seen.observed.zone.name_any();
             let now = self.now();
             let cluster = cluster_of(&seen.observed, site);
             let excused = cluster.map_or(0, settings::without_module);
             let install = async {
-                let wanted = wanted?;
+                let api_versions = match cluster {
+                    Some(cluster) => cluster.details.monitoring_apis.clone(),
+                    None => Box::pin(probe::monitoring_apis(&client, site)).await?,
+                };
+                let wanted = self.wanted(&seen.observed, site, bundle, api_versions)?;
                 cluster.map_or(Ok(()), |it| check_grants(it, &wanted))?;
                 Box::pin(self.migrate_access(&client, &seen.observed.zone, &wanted)).await?;
                 release::install(&client, &wanted, &zone, excused, now).await
@@ -317,6 +320,7 @@ impl Zones {
         observed: &Observed,
         site: &Site,
         bundle: Option<String>,
+        api_versions: Vec<String>,
     ) -> Result<Arc<Wanted>> {
         let zone = observed.zone.name_any();
         let namespace = observed.zone.namespace().unwrap_or_default();
@@ -337,9 +341,7 @@ impl Zones {
             .unwrap_or_else(|| wanted::NO_BUNDLE.to_owned());
         let inputs = Inputs {
             openshift,
-            api_versions: cluster
-                .map(|it| it.details.monitoring_apis.clone())
-                .unwrap_or_default(),
+            api_versions,
             asked,
             webhooks: self.state.values.has_webhooks(),
             bundle,

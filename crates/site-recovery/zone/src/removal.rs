@@ -62,10 +62,7 @@ impl Zones {
                         Site::Hub => &hub,
                         Site::Cluster(cluster) => client(cluster)?,
                     };
-                    let inputs = Inputs::everything(match site {
-                        Site::Hub => Vec::new(),
-                        Site::Cluster(_) => probe::monitoring_apis(client).await?,
-                    });
+                    let inputs = Inputs::everything(probe::monitoring_apis(client, site).await?);
                     let wanted = wanted::render(&zone, site, inputs, &self.state.values)?;
                     manifests::uninstall(client, &wanted.manifests, &name).await?;
                     certificate::remove(client, site, &zone).await?;

@@ -10,6 +10,8 @@ use serde_json::{Map, Value, json};
 const VARIABLE: &str = "STACK_VALUES";
 /// Whether stacks get admission webhooks: `true`, or not.
 const WEBHOOKS: &str = "WEBHOOKS";
+/// Holds the value `monitoring` of the manager's chart, as YAML.
+const MANAGER_MONITORING: &str = "MANAGER_MONITORING";
 
 /// The values of these names of the controller's chart.
 #[derive(Default, Deserialize)]
@@ -19,6 +21,9 @@ pub struct StackValues {
     image_pull_secrets: Vec<Value>,
     manager: Map<String, Value>,
     workload: Map<String, Value>,
+    /// Not part of `of_controller`: a rebuilt hub may have another Prometheus, or none.
+    #[serde(skip)]
+    manager_monitoring: Map<String, Value>,
     /// Values with which the controller's chart installs the same again.
     #[serde(skip)]
     pub of_controller: Value,
@@ -45,6 +50,13 @@ impl StackValues {
         let mut values: Self = serde_saphyr::from_str(text).map_err(unreadable)?;
         values.of_controller = serde_saphyr::from_str(text).map_err(unreadable)?;
         values.of_controller["webhooks"] = json!(process.optional(WEBHOOKS) == Some("true"));
+        let monitoring = process.optional(MANAGER_MONITORING).unwrap_or("{}");
+        values.manager_monitoring = serde_saphyr::from_str(monitoring).map_err(|error| {
+            ProcessError::new(format!(
+                "{} does not start: {MANAGER_MONITORING} cannot be read; correct the value monitoring of its chart: {error}",
+                process.name
+            ))
+        })?;
         Ok(values)
     }
 
@@ -55,8 +67,8 @@ impl StackValues {
 
     /// Values of the manager's chart. `own` are those that the controller decides, and go over all others.
     pub fn of_manager(&self, own: &Value) -> Value {
-        let images = json!({ "image": self.image(images::TSR_MANAGER) });
-        self.layered(images, &self.manager, own)
+        let defaults = json!({ "image": self.image(images::TSR_MANAGER), "monitoring": self.manager_monitoring });
+        self.layered(defaults, &self.manager, own)
     }
 
     /// As [`Self::of_manager`], of the workload chart.

@@ -5,7 +5,9 @@ mod prometheus;
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use farshore_chart::{Chart, PROTECTIONZONE_CONTROLLER, Release, WORKLOAD_CONTROL_PLANE};
+use farshore_chart::{
+    Chart, MANAGER_CONTROL_PLANE, PROTECTIONZONE_CONTROLLER, Release, WORKLOAD_CONTROL_PLANE,
+};
 use farshore_lab::lab::Lab;
 use farshore_lab::objects::{items, label, name_of, namespace_of, text};
 use farshore_lab::scenario::{options, pass};
@@ -60,7 +62,11 @@ async fn reports(lab: &Lab, of: &str, metric: &str, holds: impl Fn(i64) -> bool)
 }
 
 async fn set_workload_values(lab: &Lab, workload: Value) -> Result<()> {
-    let values = json!({ "restrictForce": !lab.clock.is_virtual(), "workload": workload });
+    set_values(lab, json!({ "workload": workload })).await
+}
+
+async fn set_values(lab: &Lab, mut values: Value) -> Result<()> {
+    values["restrictForce"] = json!(!lab.clock.is_virtual());
     let release = ("site-recovery", SYSTEM_NAMESPACE);
     lab.install_chart("hub", PROTECTIONZONE_CONTROLLER, release, &values)
         .await
@@ -133,7 +139,8 @@ async fn all_engines_report_protection_rpo_and_their_last_test_under_the_same_na
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_zone_controller_installs_and_removes_the_monitoring_of_the_sites() -> Result<()> {
+async fn the_zone_controller_installs_and_removes_the_monitoring_of_the_sites_and_the_manager()
+-> Result<()> {
     let (combined, _) = lab(VMS).await?;
     let (lab, user) = (&*combined.lab, combined.site_recovery_user()?);
     let installed = async |wanted: bool| {
@@ -161,10 +168,11 @@ async fn the_zone_controller_installs_and_removes_the_monitoring_of_the_sites() 
     pass(60).await;
     user.fail_over("to-west", GROUP, "west").await?;
 
+    let definitions = ["PodMonitor", "PrometheusRule"]
+        .map(|kind| crds::definition(kind, "", &json!({ "spec": crds::open() }), &[]));
     for site in SITES {
-        for kind in ["PodMonitor", "PrometheusRule"] {
-            let definition = crds::definition(kind, "", &json!({ "spec": crds::open() }), &[]);
-            lab.apply(site, &definition).await?;
+        for definition in &definitions {
+            lab.apply(site, definition).await?;
         }
         let access = include_str!("../../../../../charts/zone-monitoring-access.yaml");
         lab.apply_all(site, access).await?;
@@ -177,7 +185,28 @@ async fn the_zone_controller_installs_and_removes_the_monitoring_of_the_sites() 
     installed(false).await?;
     // Without the opt-out, the prepared sites get their alerts.
     set_workload_values(lab, json!({ "dashboard": on })).await?;
-    installed(true).await
+    installed(true).await?;
+
+    // The manager's are in its own namespace, and follow the controller's values.
+    for definition in &definitions {
+        lab.apply("hub", definition).await?;
+    }
+    let labeled = json!({ "labels": { "release": "prometheus" } });
+    for (monitoring, wanted) in [
+        (labeled, &["prometheus"][..]),
+        (json!({ "enabled": false }), &[][..]),
+    ] {
+        set_values(lab, json!({ "monitoring": monitoring })).await?;
+        for kind in ["PodMonitor", "PrometheusRule"] {
+            eventually(&format!("the manager's {kind}: {wanted:?}"), || async {
+                let all = lab.objects("hub", kind, "dr-metro").list("").await?;
+                let releases = Vec::from_iter(all.iter().map(|object| label(object, "release")));
+                Ok((releases == wanted).then_some(()))
+            })
+            .await?;
+        }
+    }
+    Ok(())
 }
 
 /// The objects that each cluster gets with monitoring and dashboards. The lab runs no console.
@@ -191,6 +220,12 @@ fn monitoring_objects() -> Result<Vec<(&'static str, Value)>> {
             PROTECTIONZONE_CONTROLLER,
             "site-recovery",
             SYSTEM_NAMESPACE,
+        ),
+        (
+            &["hub"],
+            MANAGER_CONTROL_PLANE,
+            "site-recovery-manager",
+            "dr-metro",
         ),
         (&["hub"], "testudo-operator", "testudo", "disaster-system"),
         (&["hub"], "ramen-hub", "ramen-hub", "ramen-system"),
