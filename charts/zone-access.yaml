@@ -309,6 +309,16 @@ rules:
   - apiGroups: ["cdi.kubevirt.io"]
     resources: ["storageprofiles"]
     verbs: ["list"]
+  # On GKE, the agents' PriorityClass needs a quota.
+  - apiGroups: [""]
+    resources: ["resourcequotas"]
+    resourceNames: ["drbd-node-agent"]
+    verbs: ["get", "create", "patch", "delete"]
+  # On OpenShift, the images with the nodes' kernel headers.
+  - apiGroups: ["image.openshift.io"]
+    resources: ["imagestreams"]
+    resourceNames: ["driver-toolkit"]
+    verbs: ["get"]
   # OpenShift alone has these: the node agents are privileged.
   - apiGroups: ["security.openshift.io"]
     resources: ["securitycontextconstraints"]

@@ -5,6 +5,8 @@ cluster:
   name: ""
 # Whether the cluster serves security.openshift.io: binds the agents to the privileged SCC.
 openshift: false
+# Whether the cluster is GKE: adds the ResourceQuota that the agents' PriorityClass needs there.
+gke: false
 # Image of the control plane; the tag is the chart's appVersion unless set here.
 image:
   repository: ""
@@ -91,6 +93,8 @@ agent:
     requests:
       cpu: 20m
       memory: 32Mi
+  # With a lower class or none (""), the kubelet may evict an agent.
+  priorityClassName: system-node-critical
   # Turn it off where another pod loads DRBD 9: the agent might be first, with the 8.4 that comes with Linux.
   loadModule: true
   # A port of each node on which its agent serves metrics, over HTTP. 0 turns them off. It must be free on all nodes.

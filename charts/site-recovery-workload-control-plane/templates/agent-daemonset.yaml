@@ -23,7 +23,9 @@ spec:
       # To kill a guest that is frozen in strict mode, before its disks are demoted.
       hostPID: true
       dnsPolicy: ClusterFirstWithHostNet
-      priorityClassName: system-node-critical
+      {{- with .Values.agent.priorityClassName }}
+      priorityClassName: {{ . | quote }}
+      {{- end }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets:
         {{- toYaml . | nindent 8 }}

@@ -28,6 +28,7 @@ pub mod object;
 pub mod once;
 pub mod outcome;
 pub mod permissions;
+pub mod platform;
 pub mod pod;
 pub mod points;
 pub mod problem;

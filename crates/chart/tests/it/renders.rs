@@ -520,3 +520,24 @@ fn tlshd_runs_beside_the_agent_only_with_tls() {
         assert!(!pod["containers"][0].to_string().contains("tls"));
     }
 }
+
+#[test]
+fn on_gke_a_quota_covers_the_agents_priority_class() {
+    let classes = |gke: bool, agent: Value| {
+        let values = json!({"zone": {"name": "metro1"}, "cluster": {"name": "east"}, "gke": gke, "agent": agent});
+        let manifests = render(WORKLOAD_CONTROL_PLANE, "r", "ns", values);
+        let quota = manifests.iter().find(|m| m["kind"] == "ResourceQuota");
+        let scopes = quota.map(|quota| &quota["spec"]["scopeSelector"]["matchExpressions"]);
+        json!([
+            one(&manifests, "DaemonSet")["spec"]["template"]["spec"]["priorityClassName"],
+            scopes.map(|scopes| &scopes[0]["values"][0]),
+        ])
+    };
+    let critical = "system-node-critical";
+    assert_eq!(classes(false, json!({})), json!([critical, null]));
+    assert_eq!(classes(true, json!({})), json!([critical, critical]));
+    assert_eq!(
+        classes(true, json!({"priorityClassName": ""})),
+        json!([null, null])
+    );
+}

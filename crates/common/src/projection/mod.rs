@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde::Deserialize;
 
 pub use claim::{Claim, ClaimSpec, ClaimStatus};
-pub use node::{Node, NodeSpec, NodeStatus};
+pub use node::{Node, NodeInfo, NodeSpec, NodeStatus};
 pub use pod::{
     Container, ContainerState, ContainerStatus, Mount, Pod, PodSpec, PodStatus, Port, StateDetails,
     Volume,

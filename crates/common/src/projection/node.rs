@@ -28,6 +28,13 @@ pub struct NodeStatus {
     pub addresses: Vec<NodeAddress>,
     pub allocatable: Quantities,
     pub conditions: Vec<Condition>,
+    pub node_info: NodeInfo,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct NodeInfo {
+    pub os_image: String,
 }
 
 impl Node {

@@ -298,6 +298,8 @@ pub struct ZoneClusterStatus {
     pub nodes_ready: Option<i32>,
     /// Number of nodes.
     pub nodes_total: Option<i32>,
+    /// The driver toolkits that the zone has chosen for the module loader, separated by commas.
+    pub driver_toolkit_image: Option<String>,
     /// When the result of the probe last changed.
     pub last_probe_time: Option<Time>,
     /// Why the probe failed.

@@ -16,9 +16,9 @@ pub struct ModuleLoader {
     /// A loader image of LINBIT or Piraeus, in place of the one that `distributionName` selects.
     #[schemars(regex(pattern = IMAGE))]
     pub image: Option<String>,
-    /// An image with the nodes' kernel headers, which RHEL CoreOS needs to build the module. On OpenShift, use the output
-    /// of `oc adm release info --image-for=driver-toolkit`. For nodes with different kernels, as during an upgrade, list
-    /// several images, separated by commas.
+    /// An image with the nodes' kernel headers, which RHEL CoreOS needs to build the module. For nodes with different
+    /// kernels, list several images, separated by commas. By default, Piraeus's loader gets those of OpenShift's
+    /// ImageStream `openshift/driver-toolkit`, also during an upgrade.
     #[schemars(regex(pattern = IMAGES))]
     pub driver_toolkit_image: Option<String>,
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use farshore_common::kind::{Kind, NODE, SECRET, SELF_ACCESS_REVIEW, kind};
 use farshore_common::object::{self, items, text};
-use farshore_common::{Cause, CauseKind};
+use farshore_common::{Cause, CauseKind, platform};
 use farshore_runtime::failure::timed_out;
 use farshore_runtime::frame::{ClusterClient, ClusterRef};
 use farshore_site_recovery_api::ProtectionZone;
@@ -18,7 +18,7 @@ use farshore_site_recovery_core::zone::permissions::Permission;
 use farshore_site_recovery_core::zone::probe::{
     Answer, Apis, Credential, Facts, ProbeResults, Scc, judge,
 };
-use farshore_site_recovery_core::zone::{Claim, Cluster, Details, Fault, Site, lvms};
+use farshore_site_recovery_core::zone::{Claim, Cluster, Details, Fault, Site, lvms, toolkit};
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::authorization::v1::ResourceRule;
 use k8s_openapi::api::core::v1::Namespace;
@@ -116,7 +116,7 @@ pub async fn look(
         mut results,
         client,
     } = connect(zones, zone, spec).await?;
-    let details = match &client {
+    let mut details = match &client {
         Some(client) => ask(client, namespace_uid, &zones.state.needed, &mut results).await,
         None => Details::default(),
     };
@@ -126,6 +126,17 @@ pub async fn look(
         details.record.check_format(&spec.name)?;
         Ok(facts)
     });
+    if let (Some(client), Ok(facts)) = (&client, &probe)
+        && facts.openshift
+        && let Some(loader) = zone.spec.module_loader.get(&spec.name)
+        && toolkit::is_needed(loader, &details.os_images())
+    {
+        let streams = client.json(toolkit::IMAGE_STREAM, toolkit::NAMESPACE);
+        let stream = streams.unwatched().look(toolkit::NAME).await;
+        details.driver_toolkit = stream
+            .present()
+            .and_then(|stream| toolkit::images(stream, &details.os_images()));
+    }
     let cluster = Cluster {
         name: spec.name.clone(),
         secret_resource_version: secret_version,
@@ -330,7 +341,7 @@ async fn monitoring_apis_among(
 async fn apis(client: &ClusterClient) -> Result<(Apis, bool, Vec<String>)> {
     let groups = client.at("/apis").await?.unwrap_or_default();
     let find = |name: &str| items(&groups["groups"]).find(|group| group["name"] == name);
-    let openshift = find("security.openshift.io").is_some();
+    let openshift = platform::is_openshift(&groups);
     let has_lvms = find(lvms::GROUP).is_some();
     let monitoring = monitoring_apis_among(client, &groups, WORKLOAD_MONITOR).await?;
     let with = |kubevirt: Option<String>| {
@@ -367,7 +378,7 @@ async fn scc(client: &ClusterClient) -> Result<Scc> {
         .get_if_served("privileged")
         .await?
         .is_some();
-    let permission = Permission::new("security.openshift.io", SCC.plural, "use");
+    let permission = Permission::new(platform::OPENSHIFT_SECURITY, SCC.plural, "use");
     Ok(Scc {
         exists,
         usable: allowed(client, &permission, Some("privileged")).await?,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::platform;
 use farshore_runtime::frame::{ClusterClient, Own};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::meta::finalizers;
@@ -26,6 +27,18 @@ const MANAGER_FINALIZERS: [&str; 5] = [
     finalizers::TEST_CLEANUP,
     restore_request::FINALIZER,
 ];
+
+/// By the last probe. Elsewhere a credential with an outdated role could not even look for GKE's objects.
+fn is_gke(zone: &ProtectionZone, site: &Site) -> bool {
+    let mut clusters = zone.status.iter().flat_map(|status| &status.clusters);
+    clusters.any(|cluster| {
+        matches!(site, Site::Cluster(name) if *name == cluster.name)
+            && cluster
+                .server_version
+                .as_deref()
+                .is_some_and(platform::is_gke)
+    })
+}
 
 impl Zones {
     /// One reconcile of a zone that is being deleted, or whose namespace `own` is.
@@ -62,7 +75,9 @@ impl Zones {
                         Site::Hub => &hub,
                         Site::Cluster(cluster) => client(cluster)?,
                     };
-                    let inputs = Inputs::everything(probe::monitoring_apis(client, site).await?);
+                    let mut inputs =
+                        Inputs::everything(probe::monitoring_apis(client, site).await?);
+                    inputs.asked["gke"] = is_gke(&zone, site).into();
                     let wanted = wanted::render(&zone, site, inputs, &self.state.values)?;
                     manifests::uninstall(client, &wanted.manifests, &name).await?;
                     certificate::remove(client, site, &zone).await?;

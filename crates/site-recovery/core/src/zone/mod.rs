@@ -21,6 +21,7 @@ pub mod rollout;
 pub mod settings;
 #[cfg(test)]
 mod tests;
+pub mod toolkit;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -251,8 +252,17 @@ pub struct Details {
     pub replicas: Vec<(String, String)>,
     /// The Prometheus Operator's kinds that it serves, if the credential may create the site's alerts.
     pub monitoring_apis: Vec<String>,
+    /// The toolkits that OpenShift lists for its nodes, if its module loader needs them and they could be read.
+    pub driver_toolkit: Option<String>,
     /// Its LVMClusters, if it has LVMS.
     pub lvm_clusters: Option<farshore_common::Seen<Vec<Value>>>,
+}
+
+impl Details {
+    /// The operating system of each node.
+    pub fn os_images(&self) -> Vec<&str> {
+        Vec::from_iter(self.nodes.iter().map(|node| node.os_image.as_str()))
+    }
 }
 
 /// All that the decision needs.

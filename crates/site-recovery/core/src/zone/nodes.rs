@@ -13,6 +13,8 @@ pub struct Node {
     pub ready: bool,
     /// Its first InternalIP.
     pub internal_ip: Option<String>,
+    /// Its operating system, as in `status.nodeInfo.osImage`.
+    pub os_image: String,
     /// The report of its agent, while that renews its Lease.
     pub report: Option<NodeReport>,
 }
@@ -29,6 +31,7 @@ impl Node {
             name: object::name(node).into(),
             ready: node.is_ready(),
             internal_ip: internal.map(|a| a.address.clone()),
+            os_image: node.status.node_info.os_image.clone(),
             report: None,
         }
     }

@@ -2,12 +2,13 @@
 
 use std::net::SocketAddr;
 
+use farshore_common::platform;
 use farshore_site_recovery_api::zone::Distribution;
 use serde_json::{Value, json};
 
 use super::network::Cidr;
 use super::nodes::Node;
-use super::{Cluster, Observed};
+use super::{Cluster, Observed, toolkit};
 
 /// The PriorityClass that the workload chart creates for anchors.
 pub const ANCHOR_PRIORITY_CLASS: &str = "site-recovery-anchor";
@@ -59,6 +60,20 @@ pub fn without_module(cluster: &Cluster) -> usize {
     nodes.filter(|node| node.lacks_module()).count()
 }
 
+/// The toolkits that the zone has chosen for a cluster. The last choice stays while OpenShift's image API is down, because
+/// any change restarts the agents.
+pub fn chosen_toolkit<'a>(observed: &'a Observed, cluster: &'a Cluster) -> Option<&'a str> {
+    let loader = observed.zone.spec.module_loader.get(&cluster.name)?;
+    if !toolkit::is_needed(loader, &cluster.details.os_images()) {
+        return None;
+    }
+    cluster.details.driver_toolkit.as_deref().or_else(|| {
+        let mut reported = observed.zone.status.as_ref()?.clusters.iter();
+        let own = reported.find(|status| status.name == cluster.name)?;
+        own.driver_toolkit_image.as_deref()
+    })
+}
+
 /// Values of a cluster's workload chart. What the zone does not set is left to the controller's chart.
 pub fn values(observed: &Observed, cluster: &Cluster) -> Value {
     let settings = &observed.zone.spec;
@@ -68,11 +83,18 @@ pub fn values(observed: &Observed, cluster: &Cluster) -> Value {
         .get(&cluster.name)
         .filter(|l| l.enabled);
     if let Some((loader, spec)) = loader.zip(observed.spec(cluster)) {
+        let toolkit = loader.driver_toolkit_image.as_deref();
+        let toolkit = toolkit.or_else(|| chosen_toolkit(observed, cluster));
         values["moduleLoader"] = json!({
             "enabled": true,
             "image": loader.image.as_deref().unwrap_or(loader_image(spec.distribution_name)),
-            "driverToolkitImage": loader.driver_toolkit_image.as_deref().unwrap_or_default(),
+            "driverToolkitImage": toolkit.unwrap_or_default(),
         });
+    }
+    if let Ok(facts) = &cluster.probe
+        && platform::is_gke(&facts.server_version)
+    {
+        values["gke"] = json!(true);
     }
     if without_module(cluster) > 0 {
         values["agent"]["maxUnavailable"] = json!(1 + without_module(cluster));

@@ -8,7 +8,7 @@ use farshore_site_recovery_api::zone::{
 
 use super::super::access::CLUSTER_USABLE;
 use super::super::certificate::Certificate;
-use super::super::{Claim, Fault, Site};
+use super::super::{Claim, Fault, Site, settings};
 use super::Writer;
 use crate::new_condition::NewCondition;
 
@@ -43,6 +43,8 @@ impl Writer<'_> {
                     nodes_ready: Some(facts.nodes_ready),
                     nodes_total: Some(facts.nodes_total),
                     lease_held: lease_held.unwrap_or(false),
+                    driver_toolkit_image: settings::chosen_toolkit(self.observed, cluster)
+                        .map(Into::into),
                     ..ZoneClusterStatus::default()
                 },
                 Err(fault) => ZoneClusterStatus {

@@ -8,7 +8,7 @@ use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use farshore_site_recovery_api::names;
 
 use super::super::network::Cidr;
-use super::super::{Claim, Cluster, hand_over, lvms, replication_tls, settings};
+use super::super::{Claim, Cluster, hand_over, lvms, replication_tls, settings, toolkit};
 use super::{NewCondition, Writer};
 use crate::remedy;
 
@@ -133,7 +133,7 @@ impl Writer<'_> {
             "No DRBD module is loaded on {}",
             places.collect::<Vec<_>>().join(" and ")
         );
-        let problem = Problem::new(fact, why.unwrap_or("the agent reports no cause"))
+        let mut problem = Problem::new(fact, why.unwrap_or("the agent reports no cause"))
             .advise("These nodes cannot hold protected disks");
         let loaders = &self.observed.zone.spec.module_loader;
         let off = clusters
@@ -142,14 +142,16 @@ impl Writer<'_> {
         let off: Vec<String> = off
             .map(|c| format!(r#""{}":{{"enabled":true}}"#, c.name))
             .collect();
-        let toolkit = "On OpenShift, set driverToolkitImage of the cluster's moduleLoader to the output of `oc adm release info --image-for=driver-toolkit`. During an upgrade, list the images of both releases, separated by a comma";
         if off.is_empty() {
+            if nodes().any(|node| toolkit::lacks_headers(&node.os_image)) {
+                problem = problem.advise("CoreOS needs the driver toolkit of its kernel: docs/install/openshift.md#the-drbd-module");
+            }
             let cluster = clusters.first().map_or("", |c| &c.name);
-            return problem.advise("The module loader is still running, or has failed. If its log has an error, fix the cause and delete the agent's pod").advise(toolkit).run(format!(
+            return problem.advise("The module loader is still running, or has failed. If its log has an error, fix the cause and delete the agent's pod").run(format!(
                 "kubectl --context {cluster} -n {WORKLOAD_NAMESPACE} logs -l app.kubernetes.io/component=drbd-node-agent -c drbd-module-loader --prefix"
             ));
         }
-        problem.advise("Install DRBD 9 on them, or turn the module loader on").advise(toolkit).run(format!(
+        problem.advise("Install DRBD 9 on them, or turn the module loader on").run(format!(
             r#"kubectl -n {} patch protectionzone {} --type=merge -p '{{"spec":{{"moduleLoader":{{{}}}}}}}'"#,
             self.observed.namespace(),
             self.observed.name(),

@@ -18,6 +18,7 @@ fn world() -> Observed {
             name: format!("{}-{n}", cluster.name),
             ready: true,
             internal_ip: Some(format!("10.{site}.0.{n}")),
+            os_image: String::new(),
             report: Some(NodeReport {
                 module: Some(Series::V9),
                 addresses: vec![format!("fd00:{site}::{n}")],
@@ -238,4 +239,34 @@ fn a_module_with_known_faults_is_named_and_blocks_nothing() {
         assert_eq!(told.status, "True");
         assert_eq!(told.message.contains("west-2"), named, "{version}");
     }
+}
+
+#[test]
+fn the_chosen_toolkit_outlasts_a_failed_read_and_yields_to_the_spec() {
+    let mut observed = world();
+    let set_loader = |observed: &mut Observed, loader: Value| {
+        observed.zone.spec.module_loader = serde_json::from_value(json!({"east": loader})).unwrap();
+    };
+    let toolkit =
+        |observed: &Observed| values(observed, 0)["moduleLoader"]["driverToolkitImage"].clone();
+    set_loader(&mut observed, json!({"enabled": true}));
+    observed.clusters[0].details.nodes[0].os_image = "Red Hat Enterprise Linux CoreOS 9.6".into();
+    for (read, chosen) in [(Some("old"), "old"), (None, "old"), (Some("new"), "new")] {
+        observed.clusters[0].details.driver_toolkit = read.map(Into::into);
+        assert_eq!(toolkit(&observed), chosen);
+        cycle(&mut observed, "Ready");
+    }
+    set_loader(
+        &mut observed,
+        json!({"enabled": true, "driverToolkitImage": "own"}),
+    );
+    assert_eq!(toolkit(&observed), "own");
+}
+
+#[test]
+fn only_gke_gets_the_quota_for_the_agents_priority() {
+    let mut observed = world();
+    observed.clusters[1].probe.as_mut().unwrap().server_version = "v1.34.1-gke.1829001".into();
+    assert!(values(&observed, 0)["gke"].is_null());
+    assert_eq!(values(&observed, 1)["gke"], true);
 }
