@@ -80,6 +80,14 @@ spec:
             summary: {{`"Test {{ $labels.run }} of RecoveryPlan {{ or $labels.exported_namespace $labels.namespace }}/{{ $labels.plan }} has failed"`}}
             description: {{`"Run: kubectl dr -n {{ or $labels.exported_namespace $labels.namespace }} run status {{ $labels.run }}"`}}
             runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/plans/test.md#see-the-result"
+        - alert: RecoveryPlanCredentialProblem
+          expr: max by (namespace, exported_namespace, plan, cluster) (farshore_plan_credential_problem) == 1
+          for: 15m
+          labels: { severity: warning }
+          annotations:
+            summary: {{`"The credential of RecoveryPlan {{ or $labels.exported_namespace $labels.namespace }}/{{ $labels.plan }} for {{ $labels.cluster }} is rejected, or expires soon"`}}
+            description: "Its runs need it. The condition CredentialProblem has the cause."
+            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#recovery-plans"
         - alert: RecoveryPlanOperatorDown
           expr: absent(farshore_build_info{process="plan-operator"})
           for: 5m

@@ -106,6 +106,14 @@ spec:
             alert_type: DisasterRecovery
             description: {{`"DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} has the annotation is-cg-enabled, which has no effect. Remove it."`}}
             runbook_url: "{{ $docs }}/operations/monitoring.md#ramen"
+        - alert: RamenCredentialProblem
+          expr: max by (obj_name) (ramen_cluster_credential_problem) == 1
+          for: 15m
+          labels: { severity: warning }
+          annotations:
+            summary: {{`"The credential of DRCluster {{ $labels.obj_name }} is rejected, or expires soon"`}}
+            description: "Failover needs it. The condition CredentialProblem has the cause."
+            runbook_url: "{{ $docs }}/operations/monitoring.md#ramen"
         - alert: RamenHubDown
           expr: absent(farshore_build_info{process="ramen-hub"})
           for: 5m
