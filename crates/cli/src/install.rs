@@ -14,6 +14,7 @@ pub mod schema;
 pub mod site;
 #[cfg(test)]
 mod tests;
+pub mod velero;
 pub mod webhook;
 
 use std::time::Duration;

@@ -15,7 +15,7 @@ pub struct ZoneFlags {
     /// The loader image for the nodes' distribution [default: one for RHEL 9]; can be repeated
     #[arg(long, value_name = "[SITE=]IMAGE", requires = "module_loader")]
     module_loader_image: Vec<String>,
-    /// OpenShift: the images with the nodes' kernel headers, separated by commas; can be repeated
+    /// OpenShift: the images with the nodes' kernel headers, separated by commas [default: the cluster's own]; can be repeated
     #[arg(long, value_name = "[SITE=]IMAGES", requires = "module_loader")]
     driver_toolkit_image: Vec<String>,
     /// Let one of the zone's sites be the hub, with the feature gate HubOnSite

@@ -1,6 +1,7 @@
 //! Read-only checks of a cluster: the zone that has claimed it, and our permissions.
 
-use farshore_common::object::{annotation, items};
+use farshore_common::object::annotation;
+use farshore_common::platform::{OPENSHIFT_SECURITY, is_openshift};
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
 use farshore_site_recovery_core::zone::permissions::{self, Permission};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -12,7 +13,6 @@ use crate::rest;
 
 /// Questions to one API server at the same time.
 const CONCURRENCY: usize = 8;
-const OPENSHIFT: &str = "security.openshift.io";
 
 /// A permission that a zone needs, and whether it has it.
 #[derive(Serialize)]
@@ -34,12 +34,12 @@ pub async fn check_all(cluster: &Cluster) -> anyhow::Result<Vec<PermissionCheck>
     let needed = permissions::of_roles(&farshore_chart::zone_access()?);
     let mut needed = Vec::from_iter(needed);
     let apis = rest::get(&cluster.client, "/apis").await?;
-    if items(&apis["groups"]).any(|group| group["name"] == OPENSHIFT) {
-        let scc = |verb| Permission::new(OPENSHIFT, "securitycontextconstraints", verb);
+    if is_openshift(&apis) {
+        let scc = |verb| Permission::new(OPENSHIFT_SECURITY, "securitycontextconstraints", verb);
         needed.extend(["get", "use"].map(scc));
     }
     let asked = stream::iter(needed).map(async |permission: Permission| {
-        let is_scc = permission.group == OPENSHIFT;
+        let is_scc = permission.group == OPENSHIFT_SECURITY;
         let object = ("", if is_scc { "privileged" } else { "" });
         // A permission has the field names of a review's attributes.
         let present = rest::allowed(&cluster.client, None, json!(permission), object).await?;

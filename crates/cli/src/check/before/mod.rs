@@ -7,6 +7,7 @@ mod volsync;
 
 use farshore_common::object::{items, name};
 use farshore_common::{Seen, words};
+use farshore_site_recovery_api::zone_settings::ModuleLoader;
 use farshore_site_recovery_api::zone_settings::gates::HUB_ON_SITE;
 use futures::future::join_all;
 use serde_json::Value;
@@ -50,13 +51,13 @@ fn decide(clusters: &[Observed], components: &[Component], zone: &Value) -> Repo
         });
         if n > 0 && components.contains(&Component::SiteRecovery) {
             checks.extend(vm_nodes::of_site(place, facts, &clusters[1..]));
-            let has_loader = specs
-                .iter()
-                .any(|it| it["moduleLoader"][&place.name]["enabled"] == true);
-            if !has_loader {
-                checks.extend(vm_nodes::module(place, facts));
-            }
-            checks.extend(vm_nodes::tls(place, facts, has_loader));
+            let loader = module_loader(specs, &place.name);
+            checks.extend(if loader.enabled {
+                vm_nodes::driver_toolkit(place, facts, &loader)
+            } else {
+                vm_nodes::module(place, facts)
+            });
+            checks.extend(vm_nodes::tls(place, facts, loader.enabled));
         }
     }
     let has = |component| components.contains(&component);
@@ -80,6 +81,22 @@ fn decide(clusters: &[Observed], components: &[Component], zone: &Value) -> Repo
         ),
     ];
     Report::new(checks, &limits)
+}
+
+/// A site's loader, once the first of the zone's specs is laid over the second.
+fn module_loader(specs: [&Value; 2], site: &str) -> ModuleLoader {
+    let loaders = specs.map(|spec| &spec["moduleLoader"][site]);
+    let field = |name: &str| {
+        loaders
+            .iter()
+            .find_map(|loader| loader[name].as_str())
+            .map(str::to_owned)
+    };
+    ModuleLoader {
+        enabled: loaders.iter().any(|loader| loader["enabled"] == true),
+        image: field("image"),
+        driver_toolkit_image: field("driverToolkitImage"),
+    }
 }
 
 /// The spec of the hub's zone that has this site, or null. Another zone may have a site of the same name.
@@ -202,6 +219,8 @@ mod tests {
             facts: Some(Facts {
                 uid: Seen::Present(name.into()),
                 denied: Seen::Present(vec![]),
+                is_openshift: Seen::Present(false),
+                toolkits: Seen::Absent,
                 nodes: one(
                     json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}}),
                 ),
@@ -339,6 +358,54 @@ mod tests {
         assert_eq!(fixes(&Value::Null, &Value::Null), [true; 2]);
         assert_eq!(fixes(&spec, &Value::Null), [false; 2]);
         assert_eq!(fixes(&Value::Null, &spec), [false; 2]);
+    }
+
+    #[test]
+    fn on_openshift_testudo_needs_a_velero_and_accepts_that_of_oadp() {
+        let findings = |component, veleros: Vec<Value>| {
+            after(&[component], |facts| {
+                facts.is_openshift = Seen::Present(true);
+                facts.veleros = Seen::Present(veleros);
+            })
+        };
+        let oadp = json!({
+            "metadata": {"ownerReferences": [{"kind": "DataProtectionApplication"}]},
+            "spec": {"template": {"spec": {"containers": [{"image": "registry.example/oadp@sha256:1"}]}}},
+        });
+        assert_eq!(findings(Component::Testudo, vec![]), [("velero", Failed)]);
+        assert_eq!(findings(Component::Testudo, vec![oadp]), []);
+        assert_eq!(findings(Component::Ramen, vec![]), []);
+    }
+
+    #[test]
+    fn on_coreos_the_loader_is_neither_accepted_nor_proposed_without_a_toolkit() {
+        let report = |loader: Value, toolkits: Seen<Value>| {
+            let mut clusters = ["hub", "east"].map(fit);
+            let east = clusters[1].facts.as_mut().unwrap();
+            east.is_openshift = Seen::Present(true);
+            east.toolkits = toolkits;
+            east.nodes = Seen::Present(vec![json!({"status": {
+                "nodeInfo": {"osImage": "Red Hat Enterprise Linux CoreOS 9.6"},
+                "conditions": [{"type": "Ready", "status": "True"}],
+            }})]);
+            let zone = json!({"moduleLoader": {"east": loader}});
+            let report = decide(&clusters, &[Component::SiteRecovery], &zone);
+            let fixes = String::from_iter(report.checks.iter().filter_map(|it| it.fix.as_deref()));
+            (
+                report.exit().is_some(),
+                fixes.contains("--driver-toolkit-image \"east=$(oc --context east "),
+            )
+        };
+        let stream = || {
+            let tag = json!({"name": "latest", "from": {"kind": "DockerImage", "name": "toolkit"}});
+            Seen::Present(json!({"spec": {"tags": [tag]}}))
+        };
+        assert_eq!(report(json!({"enabled": true}), Seen::Absent), (true, true));
+        assert_eq!(report(json!({"enabled": true}), stream()), (false, false));
+        let own = json!({"enabled": true, "driverToolkitImage": "own"});
+        assert_eq!(report(own, Seen::Absent), (false, false));
+        assert_eq!(report(Value::Null, Seen::Absent), (false, true));
+        assert_eq!(report(Value::Null, stream()), (false, false));
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! Reads what an installation depends on.
 
-use farshore_common::{Cause, Seen};
+use farshore_common::{Cause, Seen, platform};
 use farshore_ramen_api::meta::labels::CREATED_BY_RAMEN;
 use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use farshore_site_recovery_core::zone::permissions::Permission;
+use farshore_site_recovery_core::zone::toolkit;
 use futures::future::try_join_all;
 use serde_json::{Value, json};
 
@@ -12,6 +13,7 @@ use super::super::read::{self, List, Server};
 use crate::cluster::Cluster;
 use crate::install::component::Component;
 use crate::install::site::Site;
+use crate::install::velero;
 use crate::rest;
 
 const RBAC: &str = "rbac.authorization.k8s.io";
@@ -44,6 +46,9 @@ pub struct Facts {
     pub uid: Seen<String>,
     /// The permissions that the user lacks, in words.
     pub denied: Seen<Vec<String>>,
+    pub is_openshift: Seen<bool>,
+    /// OpenShift's ImageStream of driver toolkits.
+    pub toolkits: Seen<Value>,
     pub nodes: List,
     pub storage_classes: List,
     pub volumes: List,
@@ -95,7 +100,6 @@ async fn facts(cluster: &Cluster, is_hub: bool, components: &[Component]) -> Fac
     let named =
         |name: &str| format!("/apis/apps/v1/deployments?fieldSelector=metadata.name%3D{name}");
     let leases = format!("/apis/coordination.k8s.io/v1/namespaces/{WORKLOAD_NAMESPACE}/leases");
-    let velero = named("velero");
     let [sources, destinations] = ["replicationsources", "replicationdestinations"].map(|plural| {
         format!("/apis/volsync.backube/v1alpha1/{plural}?labelSelector={CREATED_BY_RAMEN}%3Dtrue")
     });
@@ -139,7 +143,10 @@ async fn facts(cluster: &Cluster, is_hub: bool, components: &[Component]) -> Fac
         list(on_site(Component::Ramen), &destinations),
         read::get(&cluster.client, "/apis/kubevirt.io/v1"),
         list(vms, "/apis/kubevirt.io/v1/kubevirts"),
-        list(on_site(Component::Testudo), &velero),
+        list(
+            on_site(Component::Testudo) || on_site(Component::Ramen),
+            velero::DEPLOYMENTS
+        ),
         list(ramen, &original),
         list(
             ramen && is_hub,
@@ -153,9 +160,23 @@ async fn facts(cluster: &Cluster, is_hub: bool, components: &[Component]) -> Fac
         ),
         list(vms, &leases),
     );
+    let apis = read::get(&cluster.client, "/apis").await;
+    let is_openshift = apis.map(platform::is_openshift);
+    let toolkits = if vms && is_openshift == Seen::Present(true) {
+        let streams = format!(
+            "/apis/{}/namespaces/{}/imagestreams",
+            toolkit::IMAGE_STREAM.api_version,
+            toolkit::NAMESPACE
+        );
+        read::get(&cluster.client, &format!("{streams}/{}", toolkit::NAME)).await
+    } else {
+        Seen::Absent
+    };
     Facts {
         uid,
         denied,
+        is_openshift,
+        toolkits,
         nodes,
         storage_classes,
         snapshot_classes,

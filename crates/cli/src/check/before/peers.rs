@@ -11,6 +11,7 @@ use super::super::read::all;
 use super::observe::Facts;
 use crate::install::component::Component;
 use crate::install::rollout::images;
+use crate::install::velero::{self, is_of_oadp};
 
 /// The check that Ramen's transport `direct` settles.
 pub const OCM: &str = "ocm";
@@ -41,7 +42,9 @@ pub fn of_site(place: &Place, facts: &Facts, components: &[Component]) -> Vec<Fi
         findings.extend([kubevirt(place, facts), snapshots(place, facts)]);
     }
     if has(Component::Testudo) {
-        findings.push(velero(place, facts));
+        findings.push(velero_for_testudo(place, facts));
+    } else if has(Component::Ramen) {
+        findings.push(velero_for_ramen(place, facts));
     }
     if has(Component::Ramen) {
         findings.push(csi_addons(place, facts));
@@ -123,21 +126,66 @@ fn snapshots(place: &Place, facts: &Facts) -> Finding {
     )
 }
 
-fn velero(place: &Place, facts: &Facts) -> Finding {
+fn velero_for_ramen(place: &Place, facts: &Facts) -> Finding {
+    let check = place.check("velero");
+    check.of(
+        "Velero's Deployment",
+        &facts.veleros,
+        |_| match velero::choose(all(&facts.veleros)) {
+            Some(server) => check.passed(format!("Velero is in namespace {}", namespace(server))),
+            None => check.passed(
+                "Velero is not installed; Ramen needs it only for applications that are not in Git",
+            ),
+        },
+    )
+}
+
+/// The node agent of the Velero that Testudo installs cannot run on OpenShift.
+fn without_velero(place: &Place, facts: &Facts) -> Finding {
+    let check = place.check("velero");
+    check.of("the API groups", &facts.is_openshift, |is_openshift| {
+        if is_openshift == Some(&true) {
+            return check.failed(
+                "Velero is not installed, and Testudo cannot install it on OpenShift",
+                "Install OADP, and create its DataProtectionApplication: docs/install/own-velero.md#oadp",
+            );
+        }
+        check.passed("Velero is not installed; Testudo installs it for a Cluster with spec.veleroInstall")
+    })
+}
+
+fn velero_for_testudo(place: &Place, facts: &Facts) -> Finding {
     let check = place.check("velero");
     check.of("Velero's Deployment", &facts.veleros, |_| {
-        let Some(server) = all(&facts.veleros).first() else {
-            return check.passed("Velero is not installed; Testudo installs it for a Cluster with spec.veleroInstall");
+        let Some(server) = velero::choose(all(&facts.veleros)) else {
+            return without_velero(place, facts);
         };
         let image = images(server).next().unwrap_or_default();
-        let tag = image.split('@').next().and_then(|named| named.rsplit(':').next());
+        let tag = image
+            .split('@')
+            .next()
+            .and_then(|named| named.rsplit(':').next());
         let (tag, home) = (tag.unwrap_or_default(), namespace(server));
         match parse_version(tag) {
-            Some(known) if known >= OLDEST_VELERO => check.passed(format!("Velero {tag} is in namespace {home}")),
-            Some(_) => check.failed(format!("Velero {tag} in namespace {home} is too old"), "Upgrade it to 1.14 or newer"),
+            Some(known) if known >= OLDEST_VELERO => {
+                check.passed(format!("Velero {tag} is in namespace {home}"))
+            }
+            Some(_) => check.failed(
+                format!("Velero {tag} in namespace {home} is too old"),
+                "Upgrade it to 1.14 or newer",
+            ),
+            // OADP names its images by digest. Its releases for OpenShift 4.17 and later have Velero 1.14 or newer.
+            None if is_of_oadp(server) => {
+                check.passed(format!("OADP's Velero is in namespace {home}"))
+            }
             None => check.warning(
                 format!("Velero's image {image} names no version"),
-                format!("Check that it is 1.14 or newer. {}", place.run(&format!("-n {home} exec deployment/velero -- /velero version"))),
+                format!(
+                    "Check that it is 1.14 or newer. {}",
+                    place.run(&format!(
+                        "-n {home} exec deployment/velero -- /velero version"
+                    ))
+                ),
             ),
         }
     })

@@ -1,13 +1,14 @@
-//! What the API suggests about the nodes that will hold protected VMs. It is only advice: their files cannot be read from
-//! here, and each protection checks its own nodes before it stops the VM.
+//! What the API suggests about the nodes that will hold protected VMs. Apart from the driver toolkit, it is only advice:
+//! their files cannot be read from here, and each protection checks its own nodes before it stops the VM.
 
 use std::collections::BTreeSet;
 
 use farshore_common::object::{name, text};
-use farshore_common::words;
+use farshore_common::{Seen, words};
+use farshore_site_recovery_api::zone_settings::ModuleLoader;
 use farshore_site_recovery_core::drbd::node_report::NodeReport;
 use farshore_site_recovery_core::drbd::tls::Obstacle;
-use farshore_site_recovery_core::zone::lvms;
+use farshore_site_recovery_core::zone::{lvms, toolkit};
 use serde_json::Value;
 
 use super::super::finding::{Finding, Place};
@@ -73,7 +74,39 @@ pub fn module(place: &Place, facts: &Facts) -> Option<Finding> {
         ),
     };
     let fix = "Install DRBD 9 on the nodes, or add --module-loader to `kubectl dr install`: docs/install/drbd-module.md";
+    let loader = ModuleLoader {
+        enabled: true,
+        ..ModuleLoader::default()
+    };
+    let fix = match driver_toolkit(place, facts, &loader) {
+        Some(toolkit) if toolkit.is_problem() => {
+            format!("{fix}. For the loader: {}", toolkit.sentence())
+        }
+        _ => fix.into(),
+    };
     Some(place.check("drbd-module").warning(fact, fix).into_advice())
+}
+
+/// Whether the zone will find kernel headers for this loader. Only on OpenShift, and only if the loader needs them.
+pub fn driver_toolkit(place: &Place, facts: &Facts, loader: &ModuleLoader) -> Option<Finding> {
+    let os_images = Vec::from_iter(os_images(facts));
+    if facts.is_openshift != Seen::Present(true) || !toolkit::is_needed(loader, &os_images) {
+        return None;
+    }
+    let check = place.check("driver-toolkit");
+    let stream = format!("ImageStream {}/{}", toolkit::NAMESPACE, toolkit::NAME);
+    Some(check.of(&stream, &facts.toolkits, |found| {
+        match found.and_then(|found| toolkit::images(found, &os_images)) {
+            Some(images) => check.passed(format!("the module is built with the driver toolkit {images}")),
+            None => check.failed(
+                format!("CoreOS has no kernel headers, and {stream} names no image with them"),
+                format!(
+                    "Add --module-loader --driver-toolkit-image \"{}=$(oc{} adm release info --image-for=driver-toolkit)\"",
+                    place.name, place.context_flag
+                ),
+            ),
+        }
+    }))
 }
 
 /// The check that a zone with clear text settles.
@@ -104,10 +137,12 @@ fn node_reports(facts: &Facts) -> Vec<NodeReport> {
 
 /// The first `osImage` of a node that has one of these parts.
 fn system_among<'a>(facts: &'a Facts, parts: &[&str]) -> Option<&'a str> {
-    all(&facts.nodes)
-        .iter()
-        .map(|node| text(&node["status"]["nodeInfo"]["osImage"]))
-        .find(|it| parts.iter().any(|part| it.contains(*part)))
+    os_images(facts).find(|it| parts.iter().any(|part| it.contains(*part)))
+}
+
+fn os_images(facts: &Facts) -> impl Iterator<Item = &str> {
+    let nodes = all(&facts.nodes).iter();
+    nodes.map(|node| text(&node["status"]["nodeInfo"]["osImage"]))
 }
 
 fn device_discovery(place: &Place, facts: &Facts) -> Option<Finding> {
