@@ -30,7 +30,7 @@ pub const TESTUDO_ACCESS: &str = include_str!("../../charts/testudo-access.yaml"
 pub const VELERO_INSTALLER: &str = include_str!("../../charts/testudo-velero-installer.yaml");
 pub const PLAN_ACCESS: &str = include_str!("../../charts/plan-access.yaml");
 /// Velero's namespace in the manifests.
-pub const VELERO_NAMESPACE: &str = "velero";
+pub const VELERO_NAMESPACE: &str = install::velero::DEFAULT_NAMESPACE;
 
 /// The Secret on the hub in which `install` stores a component's credential for a site.
 pub fn secret_name(component: Component, site: &str) -> String {
@@ -105,8 +105,7 @@ impl<'a> Grant<'a> {
         let (site, api) = (self.site, farshore_testudo_api::API_VERSION);
         let path = format!("/apis/{api}/clusters/{}", site.place.name);
         let cluster = rest::found(rest::get(&self.hub.cluster.client, &path).await)?;
-        let path = "/apis/apps/v1/deployments?fieldSelector=metadata.name%3Dvelero";
-        let found = rest::list(&site.cluster.client, path).await;
+        let found = install::velero::find_namespace(&site.cluster.client).await;
         let found = found.map_err(|error| site.cluster.failed(error))?;
         self.is_registered = cluster.is_some();
         self.is_stored |= self.is_registered;
@@ -114,7 +113,7 @@ impl<'a> Grant<'a> {
             Some(cluster) => cluster["spec"]["veleroNamespace"]
                 .as_str()
                 .or(Some(VELERO_NAMESPACE)),
-            None => found.first().map(namespace),
+            None => found.as_deref(),
         }
         .map(Into::into);
         // The site's own Velero is never changed, so Testudo need not be an administrator there.
@@ -123,7 +122,7 @@ impl<'a> Grant<'a> {
                 && it["spec"]["veleroInstall"].is_object()
         });
         let installer: Vec<Value> = serde_saphyr::from_multiple(VELERO_INSTALLER)?;
-        self.installs_velero = (found.is_empty() || is_managed)
+        self.installs_velero = (found.is_none() || is_managed)
             && (allow_install || is_bound(site, &installer).await?);
         if self.installs_velero {
             self.manifests.extend(installer);

@@ -2,7 +2,9 @@
 //! clusters before the first write. Only an upgrade proceeds without a site.
 
 pub(crate) mod access;
+mod internal_registry;
 mod notices;
+mod ramen;
 pub mod renew;
 mod revocation;
 mod stand_in;
@@ -220,10 +222,18 @@ impl Args {
                 target.package.chart == RAMEN_SITE.chart && changes.iter().any(access::is_direct);
             let (cluster, defaults) = (target.site.cluster.clone(), target.chart.values.clone());
             let component = target.component;
+            let mut velero_namespace = None;
+            if target.package.chart == RAMEN_SITE.chart {
+                let found = ramen::velero_namespace(&cluster.client).await;
+                velero_namespace = Some(found.map_err(|error| cluster.failed(error))?);
+            }
             let values = |earlier| {
                 let mut own = values::of_release(earlier, &settings, component, &defaults);
                 if needs_access {
                     own["directAccess"] = true.into();
+                }
+                if let Some(namespace) = &velero_namespace {
+                    ramen::set_velero_namespace(&mut own, namespace);
                 }
                 own
             };
@@ -236,6 +246,12 @@ impl Args {
             ));
         }
         Box::pin(notices::review(&changes)).await?;
+        Box::pin(internal_registry::review(
+            &changes,
+            &sites,
+            self.skip_checks,
+        ))
+        .await?;
         let zone = self.plan_zone(spec, &changes, hub, &sites).await?;
         let is_direct = changes.iter().any(access::is_direct);
         let allows_clear_text = match &zone {

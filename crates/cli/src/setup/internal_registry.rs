@@ -1,0 +1,103 @@
+//! OpenShift's internal registry lets pods pull only the images of their own project, unless a role allows more.
+
+use farshore_common::object::text;
+use serde_json::json;
+
+use crate::exit::Exit;
+use crate::install::component::Component;
+use crate::install::release::Change;
+use crate::install::site::Site;
+use crate::{output, rest};
+
+const HOST: &str = "image-registry.openshift-image-registry.svc";
+/// Stands for the namespaces that are not known yet: those of zones and of VMs, whose anchors pull there.
+const ANY_NAMESPACE: &str = "default";
+
+/// Refuses a first installation whose pods may not pull their images. An upgrade only warns: its namespaces may have been
+/// allowed one by one. Only reads.
+pub(super) async fn review(
+    changes: &[Change],
+    sites: &[Site],
+    skip_checks: bool,
+) -> anyhow::Result<()> {
+    let (mut problems, mut is_new) = (Vec::new(), false);
+    for change in changes {
+        let Some(project) = project(text(&change.values["image"]["registry"])) else {
+            continue;
+        };
+        let (namespace, other_sites) = match change.target.component {
+            Component::SiteRecovery => (ANY_NAMESPACE, sites),
+            _ => (change.release.namespace.as_str(), &[][..]),
+        };
+        for site in std::iter::once(&change.target.site).chain(other_sites) {
+            if may_pull(site, namespace, project).await? {
+                continue;
+            }
+            is_new |= change.is_new();
+            let binding = format!(
+                "-n {project} create rolebinding farshore-image-pullers --clusterrole=system:image-puller --group=system:serviceaccounts"
+            );
+            let problem = format!("\n  {}: {}", site.place.name, site.place.run(&binding));
+            if !problems.contains(&problem) {
+                problems.push(problem);
+            }
+        }
+    }
+    if problems.is_empty() {
+        return Ok(());
+    }
+    let fact = "pods of other namespaces may not pull the images from the internal registry";
+    let problems = problems.concat();
+    if is_new && !skip_checks {
+        return Err(Exit::Refused.because(format!(
+            "nothing was changed, because {fact}. Allow that for all images of the project, or add --skip-checks:{problems}"
+        )));
+    }
+    output::note(&format!(
+        "warning: {fact}. To allow that for all images of the project:{problems}"
+    ));
+    Ok(())
+}
+
+/// None for another registry.
+fn project(registry: &str) -> Option<&str> {
+    let (address, project) = registry.split_once('/')?;
+    let host = address.split(':').next()?;
+    (host.trim_end_matches(".cluster.local") == HOST).then_some(project)
+}
+
+/// Asks what the registry would ask.
+async fn may_pull(site: &Site, namespace: &str, project: &str) -> anyhow::Result<bool> {
+    let review = json!({
+        "apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview",
+        "spec": {
+            "user": format!("system:serviceaccount:{namespace}:default"),
+            "groups": ["system:authenticated", "system:serviceaccounts", format!("system:serviceaccounts:{namespace}")],
+            "resourceAttributes": {
+                "namespace": project, "verb": "get",
+                "group": "image.openshift.io", "resource": "imagestreams", "subresource": "layers",
+            },
+        },
+    });
+    let response = rest::create_manifest(&site.cluster.client, &review).await;
+    let response = response.map_err(|error| site.cluster.failed(error))?;
+    Ok(response["status"]["allowed"] == true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_internal_registry_has_a_project() {
+        for (registry, expected) in [
+            (format!("{HOST}:5000/farshore"), Some("farshore")),
+            (format!("{HOST}.cluster.local:5000/dr"), Some("dr")),
+            (format!("{HOST}.example/dr"), None),
+            ("registry.example/dr".into(), None),
+            ("localhost:5000".into(), None),
+        ] {
+            assert_eq!(project(&registry), expected, "{registry}");
+        }
+    }
+}
