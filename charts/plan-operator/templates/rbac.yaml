@@ -33,6 +33,10 @@ rules:
   - apiGroups: ["siterecovery.trilio.io"]
     resources: ["protectionrequests"]
     verbs: ["list", "watch"]
+  # The users that a probe may have on the hub.
+  - apiGroups: [""]
+    resources: ["namespaces"]
+    verbs: ["get"]
   # Whether a Job's pod could start.
   - apiGroups: [""]
     resources: ["serviceaccounts", "configmaps", "persistentvolumeclaims", "services"]

@@ -49,6 +49,7 @@ pub mod storage;
 mod string_enum;
 pub mod text;
 pub mod time;
+pub mod users;
 pub mod verdict;
 pub mod words;
 

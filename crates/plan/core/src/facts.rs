@@ -44,7 +44,7 @@ kinds! {
 pub struct Settings {
     /// An image with BusyBox.
     pub probe_image: String,
-    /// The user of a probe's pod. OpenShift assigns one itself.
+    /// The user of a probe's pod, where its namespace allows that.
     pub probe_user: Option<i64>,
     /// The values of the chart that a rebuilt hub needs.
     pub values: Value,
@@ -56,7 +56,7 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             probe_image: "docker.io/library/busybox:1.36".into(),
-            probe_user: Some(65534),
+            probe_user: None,
             values: Value::Null,
             hub: Hub::default(),
         }

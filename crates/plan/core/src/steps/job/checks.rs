@@ -14,7 +14,7 @@ use farshore_site_recovery_api::protection_group::CurrentState;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
-use super::manifest::{manifest, place, pod_of};
+use super::manifest::{manifest, place, pod_of, user_ranges};
 use crate::facts::{GROUP, Key, Query, VMI};
 use crate::graph::is_in;
 use crate::sites::{self, Identity};
@@ -55,7 +55,11 @@ pub(in crate::steps) fn checks(scope: &Scope, step: &Step) -> Vec<Finding> {
         true => key.clone(),
         false => key.beside(JOB, SITE_NAMESPACE, ""),
     };
-    let mut job = manifest(scope, step, &tried, "192.0.2.1");
+    let ranges = match user_ranges(scope, step, &key) {
+        Ok(ranges) => ranges,
+        Err(message) => return vec![("DryRun", CheckResult::Unknown, message)],
+    };
+    let mut job = manifest(scope, step, &tried, "192.0.2.1", ranges.as_ref());
     job["metadata"]["generateName"] = "dry-run-".into();
     let refusal = match scope
         .facts

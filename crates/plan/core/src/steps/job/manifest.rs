@@ -1,12 +1,13 @@
 //! The Job of a step, and its pod.
 
-use farshore_common::kind::JOB;
+use farshore_common::kind::{JOB, NAMESPACE};
 use farshore_common::object::items;
+use farshore_common::users::{UserRanges, pod_user};
 use farshore_plan_api::plan::{Probe, Step};
 use serde_json::{Value, json};
 
 use crate::facts::Key;
-use crate::steps::request::Scope;
+use crate::steps::request::{Scope, unreadable};
 
 /// A finished Job keeps its logs for a day.
 const TTL_SECONDS: i32 = 86_400;
@@ -29,11 +30,32 @@ pub(super) fn place(scope: &Scope, namespace: Option<&str>) -> Result<Key, Strin
         .ok_or_else(|| format!("The plan has no kubeconfigSecretRef for {}.", target.name))
 }
 
+/// The users that a probe may have where its Job runs. A Job's template chooses its own.
+pub(super) fn user_ranges(
+    scope: &Scope,
+    step: &Step,
+    job: &Key,
+) -> Result<Option<UserRanges>, String> {
+    if step.probe.is_none() {
+        return Ok(None);
+    }
+    let key = job.beside(NAMESPACE, "", &job.namespace);
+    let found = scope.facts.get::<Value>(&key).known();
+    let found = found.map_err(|cause| unreadable(&key, cause))?;
+    Ok(found.and_then(|namespace| UserRanges::read(&namespace)))
+}
+
 /// The Job, without a name. `address` is that of a probe's VM.
-pub(super) fn manifest(scope: &Scope, step: &Step, key: &Key, address: &str) -> Value {
+pub(super) fn manifest(
+    scope: &Scope,
+    step: &Step,
+    key: &Key,
+    address: &str,
+    ranges: Option<&UserRanges>,
+) -> Value {
     let template = match (&step.job, &step.probe) {
         (Some(job), _) => job.template.clone(),
-        (_, Some(probe)) => probe_template(scope, probe, address),
+        (_, Some(probe)) => probe_template(scope, probe, address, ranges),
         _ => Value::Null,
     };
     let own = |field: &str| {
@@ -90,7 +112,12 @@ fn variable(name: &str, value: &str) -> Value {
     json!({ "name": name, "value": value.replace('$', "$$") })
 }
 
-fn probe_template(scope: &Scope, probe: &Probe, address: &str) -> Value {
+fn probe_template(
+    scope: &Scope,
+    probe: &Probe,
+    address: &str,
+    ranges: Option<&UserRanges>,
+) -> Value {
     let (host, port) = (probe.host.as_deref().unwrap_or(address), probe.port);
     let mut env = vec![
         variable("PROBE_HOST", host),
@@ -108,11 +135,8 @@ fn probe_template(scope: &Scope, probe: &Probe, address: &str) -> Value {
             &format!("{scheme}://{host}:{port}{}", http.path),
         )
     }));
-    let mut security =
-        json!({ "runAsNonRoot": true, "seccompProfile": { "type": "RuntimeDefault" } });
-    if let Some(user) = scope.settings.probe_user {
-        security["runAsUser"] = user.into();
-    }
+    let user = pod_user(ranges, scope.settings.probe_user);
+    let security = json!({ "runAsNonRoot": true, "runAsUser": user, "seccompProfile": { "type": "RuntimeDefault" } });
     let resources = json!({ "cpu": "50m", "memory": "32Mi" });
     json!({ "spec": { "template": { "spec": {
         "automountServiceAccountToken": false, "enableServiceLinks": false, "terminationGracePeriodSeconds": 1,

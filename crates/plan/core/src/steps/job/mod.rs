@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 pub(super) use self::checks::checks;
 pub use self::manifest::PROBE;
 pub(crate) use self::manifest::pod_of;
-use self::manifest::{manifest, place};
+use self::manifest::{manifest, place, user_ranges};
 use super::drpc::test::is_volumes_only;
 use super::request::{Context, Halt, Outcome, Scope, unreadable};
 use crate::facts::{Command, Key, VMI};
@@ -127,7 +127,14 @@ pub(super) fn advance(cx: &mut Context, task: &mut Task) -> Outcome {
         false => halt,
     })?;
     let job: Job = cx.request(task, &key, |cx, _| {
-        let mut job = manifest(&cx.scope, cx.step, &key, &address(cx, &key)?);
+        let ranges = user_ranges(&cx.scope, cx.step, &key).map_err(Halt::Wait)?;
+        let mut job = manifest(
+            &cx.scope,
+            cx.step,
+            &key,
+            &address(cx, &key)?,
+            ranges.as_ref(),
+        );
         job["metadata"]["name"] = key.name.as_str().into();
         job["metadata"]["labels"][RUN] = cx.run_uid().into();
         // A Job that is gone before its result is read would count as deleted, or run twice.
