@@ -1,7 +1,6 @@
 //! The labels and annotations that do not follow the source.
 
-/// What makes OpenShift choose the users of a namespace's pods. The files of its volumes belong to them.
-pub const USER_RANGES: &str = "openshift.io/sa.scc.";
+use farshore_common::users::is_range_key;
 
 /// Whether a key is one that each cluster, or a tool that manages it, gives its own objects.
 pub fn is_assigned(key: &str) -> bool {
@@ -21,7 +20,6 @@ pub fn is_assigned(key: &str) -> bool {
     ];
     let prefixes = [
         "kubernetes.io/metadata.name",
-        USER_RANGES,
         "openshift.io/requester",
         "openshift.io/internal-registry-pull-secret-ref",
         "security.openshift.io/MinimallySufficientPodSecurityStandard",
@@ -29,5 +27,7 @@ pub fn is_assigned(key: &str) -> bool {
         "argocd.argoproj.io/instance",
         "argocd.argoproj.io/tracking-id",
     ];
-    domains.iter().any(is_under) || prefixes.iter().any(|prefix| key.starts_with(prefix))
+    is_range_key(key)
+        || domains.iter().any(is_under)
+        || prefixes.iter().any(|prefix| key.starts_with(prefix))
 }

@@ -6,6 +6,7 @@ use std::sync::Mutex;
 use farshore_common::inventory::Resource;
 use farshore_common::kind::Kind;
 use farshore_common::object::{is_deleted, matches};
+use farshore_common::users::UserRanges;
 use farshore_common::{Cause, CauseKind, Seen};
 use farshore_runtime::frame::lock;
 use farshore_testudo_api::instance::DisasterInstance;
@@ -288,6 +289,21 @@ pub(crate) async fn contents(
         let found = further_workloads(&remote, &mut optional, namespace).await?;
         let held = found.into_iter().filter(|(kind, w)| kind.holds(w));
         all.workloads.extend(held.map(|(_, workload)| workload));
+    }
+    Ok(all)
+}
+
+/// The user ranges of those of these namespaces that have any.
+pub(crate) async fn user_ranges(
+    cx: &Context,
+    cluster: &str,
+    namespaces: &[String],
+) -> Result<Vec<UserRanges>> {
+    let objects = cx.cluster(cluster).await.json(kinds::NAMESPACE, "");
+    let mut all = Vec::new();
+    for namespace in namespaces.iter().filter(|name| !name.is_empty()) {
+        let found = objects.get(namespace).await?;
+        all.extend(found.and_then(|found| UserRanges::read(&found)));
     }
     Ok(all)
 }

@@ -93,6 +93,7 @@ impl Pass<'_> {
                 first: None,
                 placement: (volumes.is_empty().then(gated)).or_else(|| placements.spec(pod)),
                 markers: placements.markers(pod),
+                fallback_user: target.pod_user(mapped(&spec.template, namespace(pod))),
             }
         };
         let pods = Vec::from_iter(plan.contents.of(POD).iter().map(consumer));

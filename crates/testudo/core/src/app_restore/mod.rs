@@ -21,6 +21,7 @@ pub mod import;
 mod in_use;
 pub(crate) mod left_out;
 mod monitor;
+pub mod namespaces;
 mod other_engines;
 pub mod placement;
 mod plan;
@@ -111,6 +112,8 @@ pub struct Target {
     pub volume_backups: Vec<Value>,
     /// Those of the namespaces that are restored into that exist.
     pub namespaces: Vec<Value>,
+    /// All namespaces. Read only if [`namespaces::needs_all`].
+    pub all_namespaces: Vec<Value>,
     /// Pods in the namespaces that are restored into.
     pub pods: Vec<Pod>,
     /// PVCs there.
@@ -169,6 +172,8 @@ pub struct Target {
 /// A write to the target.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
+    /// Creates a namespace, unless it exists.
+    CreateNamespace(Value),
     /// Writes the ConfigMap of modifiers.
     WriteModifiers(Value),
     /// Deletes it.

@@ -128,6 +128,7 @@ impl Pass<'_> {
         {
             return Err(fault);
         }
+        self.create_namespaces(plan, target)?;
         if self.mark_started(target) {
             self.poll_pods();
             return Ok(());
@@ -249,6 +250,7 @@ impl Pass<'_> {
                 first,
                 placement: gates.or_else(|| placements.spec(pod)),
                 markers: placements.markers(pod),
+                fallback_user: target.pod_user(there),
                 extra,
             }
         };

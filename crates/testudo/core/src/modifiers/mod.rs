@@ -26,7 +26,7 @@ use farshore_testudo_api::restore_policy::{
 };
 pub use template::{apply_execution, apply_selection};
 pub use trafficless::BackedUpPod;
-pub(crate) use trafficless::{NOBODY, is_trafficless, lacks_user, without_data};
+pub(crate) use trafficless::{is_trafficless, lacks_user, without_data};
 pub(crate) use translate::typed as value_at;
 
 /// Why a restore cannot be built.

@@ -8,9 +8,6 @@ use serde_json::{Map, Value, json};
 use super::system::{COMMAND, IMAGE, LABELS, patch, rule};
 use super::translate::{merging, translate};
 
-/// The user `nobody`.
-pub(crate) const NOBODY: i64 = 65534;
-
 /// A pod of a backup.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BackedUpPod {
@@ -27,6 +24,8 @@ pub struct BackedUpPod {
     pub placement: Option<Value>,
     /// Labels that the placements of others select.
     pub markers: Map<String, Value>,
+    /// Its user on the target, if it forbids root and names none.
+    pub fallback_user: i64,
 }
 
 impl BackedUpPod {
@@ -202,7 +201,7 @@ impl Rule {
         let mut spec = json!({"containers": containers, "volumes": volumes});
         // The application's image names a user; busybox runs as root, and Velero's helper has no numeric one.
         if lacks_user([&security, &old["securityContext"]]) {
-            spec["securityContext"] = json!({"runAsUser": NOBODY});
+            spec["securityContext"] = json!({"runAsUser": pod.fallback_user});
         }
         spec
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use farshore_common::isolation::{LEFT_OUT, POLICY, confine};
 use farshore_common::meta::{entry, name, named};
+use farshore_common::users::annotations_for_copy;
 use farshore_common::{ObjectRef, Seen};
 use farshore_testudo_api::app_restore::{
     AppRestore, OBJECTS_LEFT_OUT, OBJECTS_REDIRECTED, Part, RestorePhase,
@@ -411,7 +412,11 @@ impl<'a> Step<'a> {
                 confine(&mut labels);
             }
             outcome = wait_for_namespace(cluster, &to, "created");
-            let annotations = follow::for_drill(model.and_then(|model| model.annotations.as_ref()));
+            let mut annotations =
+                follow::for_drill(model.and_then(|model| model.annotations.as_ref()));
+            if let Some(model) = model {
+                annotations.extend(annotations_for_copy(model, &namespaces[..]));
+            }
             let metadata = json!({"name": to, "labels": labels, "annotations": annotations});
             let namespace = NAMESPACE.manifest(json!({"metadata": metadata}));
             self.create(cluster, NAMESPACE, namespace);

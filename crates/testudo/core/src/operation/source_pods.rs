@@ -10,6 +10,7 @@ use farshore_common::meta;
 use farshore_common::object::{Object, has_finished, label, matches, name, namespace, path};
 use farshore_common::projection::Claim;
 use farshore_common::storage::Quota;
+use farshore_common::users::UserRanges;
 use farshore_testudo_api::app_restore::{Volume, VolumeState};
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
@@ -35,6 +36,8 @@ const SCANNER: &str = "scan-";
 #[derive(Clone, Debug, Default)]
 pub struct Source {
     pub contents: Contents,
+    /// The ranges of those namespaces that have any.
+    pub user_ranges: Vec<UserRanges>,
     /// The PersistentVolumes of the PVCs that no sync has copied; just before a lossless failover's stop, of all.
     pub volumes: Vec<Value>,
 }
@@ -150,7 +153,8 @@ impl<'a> Planner<'a> {
                 && self.selects(pod)
         });
         for pod in running {
-            plan.pods.extend(self.replace(&pod.json(), true, &mut open));
+            plan.pods
+                .extend(self.replace(source, &pod.json(), true, &mut open));
         }
         for pod in recorded {
             let own: BTreeSet<_> = claims_of(pod)
@@ -169,7 +173,8 @@ impl<'a> Planner<'a> {
         }
         for claim in &claims {
             for template in workloads.iter().filter_map(|w| template(w, claim)) {
-                plan.pods.extend(self.replace(&template, false, &mut open));
+                plan.pods
+                    .extend(self.replace(source, &template, false, &mut open));
             }
         }
         // Other syncs copy these, so the last one must too.
@@ -180,7 +185,8 @@ impl<'a> Planner<'a> {
                 || (self.mounts_unused && !is_excluded)
             {
                 let original = source_pod::for_unused(claim, pods, &source.contents.workloads);
-                plan.pods.extend(self.replace(&original, false, &mut open));
+                plan.pods
+                    .extend(self.replace(source, &original, false, &mut open));
             }
         }
         plan.pods.sort_by_key(path);
@@ -255,7 +261,13 @@ impl<'a> Planner<'a> {
     }
 
     /// The source pod for those of a pod's PVCs that are still `open`, if there are any.
-    fn replace(self, original: &Value, runs: bool, open: &mut BTreeSet<String>) -> Option<Value> {
+    fn replace(
+        self,
+        source: &Source,
+        original: &Value,
+        runs: bool,
+        open: &mut BTreeSet<String>,
+    ) -> Option<Value> {
         let namespace = namespace(original);
         let mut taken = BTreeMap::new();
         for (volume, claim) in claims_of(original) {
@@ -280,6 +292,7 @@ impl<'a> Planner<'a> {
             &format!("{prefix}{first}"),
             meta::name(&self.instance.metadata),
             self.syncs.trafficless.as_ref(),
+            &source.user_ranges,
         );
         pod["metadata"]["labels"][OPERATION] = self.operation.into();
         skipped_hooks::mark(&mut pod, original, self.instance.spec.velero_hooks.as_ref());

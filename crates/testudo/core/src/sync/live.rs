@@ -11,6 +11,7 @@ use farshore_common::object::{
     text,
 };
 use farshore_common::projection::{Claim, Pod};
+use farshore_common::users::UserRanges;
 use farshore_testudo_api::app_backup::BackupState;
 use farshore_testudo_api::app_restore::{Part, VolumeState};
 use farshore_testudo_api::instance::DisasterInstance;
@@ -46,6 +47,8 @@ pub struct Source {
     pub workloads: Vec<Value>,
     pub pods: Vec<WithJson<Pod>>,
     pub claims: Vec<Claim>,
+    /// The ranges of those namespaces that have any.
+    pub user_ranges: Vec<UserRanges>,
     /// The PersistentVolumes of [`Observed::volumes_to_read`].
     pub volumes: Vec<Value>,
     /// The source pods whose creation was refused, as `namespace/name`.
@@ -299,6 +302,7 @@ impl Pass<'_> {
             &format!("{}{second:x}-{}", last::IDLE_LIVE, name(claim)),
             &sync.instance,
             sync.trafficless.as_ref(),
+            &source.user_ranges,
         );
         source_pod::shrink(&mut pod);
         let own = &mut pod["metadata"]["labels"];

@@ -8,6 +8,7 @@ use farshore_common::object::{
     self, WithJson, find, is_deleted, is_owned_by, items, label, name, namespace, path, phase, text,
 };
 use farshore_common::projection::{Claim, Pod};
+use farshore_common::users::{UserRanges, pod_user};
 use farshore_testudo_api::app_restore::{Volume, VolumeState};
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
@@ -17,7 +18,7 @@ use serde_json::{Value, json};
 use super::{last, templates};
 use crate::app_restore::{scan, skeleton};
 use crate::application::{EXCLUDED_VOLUMES, excludes};
-use crate::modifiers::{NOBODY, lacks_user, without_data};
+use crate::modifiers::{lacks_user, without_data};
 use crate::volumes::LAST_SYNC_LABEL;
 use crate::{kinds, other_engines};
 
@@ -70,6 +71,7 @@ pub(crate) fn manifest(
     name: &str,
     instance: &str,
     config: Option<&TrafficlessConfig>,
+    ranges: &[UserRanges],
 ) -> Value {
     let (volumes, mounts, excluded) = volumes(original, taken);
     let mut spec = placement(&original["spec"]);
@@ -80,7 +82,10 @@ pub(crate) fn manifest(
         mounts
     )]);
     spec["initContainers"] = json!([scan::container(&spec["containers"][0])]);
-    spec["securityContext"] = security(&original["spec"]);
+    spec["securityContext"] = security(
+        &original["spec"],
+        UserRanges::find(ranges, namespace(original)),
+    );
     spec["automountServiceAccountToken"] = false.into();
     // `sleep` as the first process ignores SIGTERM.
     spec["terminationGracePeriodSeconds"] = 1.into();
@@ -288,7 +293,7 @@ pub(crate) fn preferred_node(pod: &Value) -> Option<&Value> {
     affinity["preferredDuringSchedulingIgnoredDuringExecution"][0].get("preference")
 }
 
-fn security(original: &Value) -> Value {
+fn security(original: &Value, ranges: Option<&UserRanges>) -> Value {
     let contexts = [
         &original["securityContext"],
         &original["containers"][0]["securityContext"],
@@ -299,7 +304,7 @@ fn security(original: &Value) -> Value {
     security.insert("fsGroupChangePolicy".into(), "OnRootMismatch".into());
     // The application's image names a user, and BusyBox runs as root.
     if lacks_user(contexts) {
-        security.insert("runAsUser".into(), NOBODY.into());
+        security.insert("runAsUser".into(), pod_user(ranges, None).into());
     }
     security.into()
 }

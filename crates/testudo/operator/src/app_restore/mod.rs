@@ -75,6 +75,9 @@ async fn act(cx: &Context, restore: &AppRestore, steps: &[Step]) -> Result<()> {
     let (restores, copies) = (velero(kinds::RESTORE), velero(kinds::POD_VOLUME_RESTORE));
     for step in steps {
         match step {
+            Step::CreateNamespace(manifest) => {
+                target.json(kinds::NAMESPACE, "").create(manifest).await?;
+            }
             Step::WriteModifiers(manifest) => velero(kinds::CONFIG_MAP).ensure(manifest).await?,
             Step::DeleteModifiers => {
                 let modifiers = names::modifiers(&name, &restore.uid().unwrap_or_default());

@@ -15,8 +15,8 @@ use farshore_testudo_api::{
 use farshore_testudo_core::app_restore::skeleton::{WORKLOADS, is_basic};
 use farshore_testudo_core::app_restore::{
     Observed, Plan, ROUTES, Record, Target, awaits_own_pod, binder, binding, clones, controllers,
-    has_errors, has_warnings, is_active, is_overdue, placement, queue, recreate, vm_routes,
-    wants_to_start,
+    has_errors, has_warnings, is_active, is_overdue, namespaces, placement, queue, recreate,
+    vm_routes, wants_to_start,
 };
 use farshore_testudo_core::other_engines::vm_kind;
 use farshore_testudo_core::readiness::Fault;
@@ -135,6 +135,9 @@ async fn target(
                 &mut target,
             )
             .await?;
+            if namespaces::needs_all(&spec.template, plan, &target) {
+                target.all_namespaces = cluster.json(kinds::NAMESPACE, "").list("").await?;
+            }
             read_workloads(cluster, &plan.namespaces, &mut target).await?;
             if spec.standby.is_some() {
                 application::add_further(cx, cluster, restore, &plan.namespaces, &mut target)

@@ -90,7 +90,13 @@ async fn read_source(
             volumes.extend(remote.json(kinds::PERSISTENT_VOLUME, "").get(bound).await?);
         }
     }
-    let source = Source { contents, volumes };
+    let user_ranges =
+        application::user_ranges(cx, cluster, &planner.instance.spec.namespaces).await?;
+    let source = Source {
+        contents,
+        user_ranges,
+        volumes,
+    };
     // A restore continues whatever a dry run answers.
     if stage == Stage::Stopped || !out.wanted {
         return Ok(source);

@@ -52,7 +52,9 @@ async fn read(cx: &Context, cluster: &str, seen: &Observed) -> Result<Source, Ca
         .map_or(&[][..], |it| &it.spec.namespaces);
     let contents = application::contents(cx, cluster, namespaces).await?;
     let registered = cx.hub::<Cluster>().get(cluster).await?;
+    let user_ranges = application::user_ranges(cx, cluster, namespaces).await?;
     let mut source = Source {
+        user_ranges,
         velero_version: registered.and_then(|it| it.status?.velero_version),
         workloads: contents.workloads,
         pods: contents.pods,

@@ -67,6 +67,7 @@ async fn read(cx: &Context, remote: &ClusterClient, instance: &DisasterInstance)
         workloads: contents.workloads,
         pods: contents.pods,
         claims: contents.claims,
+        user_ranges: application::user_ranges(cx, &remote.name, &instance.spec.namespaces).await?,
         volumes: Vec::new(),
         snapshots: remote
             .view::<Snapshot>(SNAPSHOT, "")

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::record::{self, Fields, Id, NAMESPACES, list};
 use super::{Decision, Observed, Step};
 use crate::app_restore::digest;
-use crate::assigned::{USER_RANGES, is_assigned};
+use crate::assigned::is_assigned;
 
 /// OpenShift's controller of Pod Security labels.
 const LABEL_SYNCER: &str = "pod-security-admission-label-synchronization-controller";
@@ -20,7 +20,7 @@ const LABEL_SYNCER: &str = "pod-security-admission-label-synchronization-control
 /// pruned.
 pub fn for_drill(of_application: Option<&BTreeMap<String, String>>) -> BTreeMap<String, String> {
     let mut all = of_application.cloned().unwrap_or_default();
-    all.retain(|key, _| key.starts_with(USER_RANGES) || !is_assigned(key));
+    all.retain(|key, _| !is_assigned(key));
     all
 }
 

@@ -221,7 +221,12 @@ impl Pass<'_> {
         for (original, taken) in selection.assign(&mounted) {
             missing.push((
                 POD,
-                manifests.pod(original, &taken, &source.affinities(original, &taken)),
+                manifests.pod(
+                    original,
+                    &taken,
+                    &source.affinities(original, &taken),
+                    &source.user_ranges,
+                ),
             ));
         }
         let first = missing

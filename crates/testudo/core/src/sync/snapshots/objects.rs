@@ -7,6 +7,7 @@ use farshore_common::projection::Claim;
 use farshore_common::quantity;
 use farshore_common::snapshot::SNAPSHOT;
 use farshore_common::storage::Snapshot;
+use farshore_common::users::UserRanges;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
 use farshore_testudo_api::snapshots::SNAPSHOT_OF;
@@ -81,6 +82,7 @@ impl Manifests<'_> {
         original: &Value,
         taken: &Taken,
         affinities: &[Vec<NodeSelectorTerm>],
+        ranges: &[UserRanges],
     ) -> Value {
         let mut copied = taken.clone();
         copied.retain(|volume, _| !excludes(original, volume));
@@ -99,8 +101,8 @@ impl Manifests<'_> {
         };
         let own = self.name(start, copied.values().next().copied().unwrap_or_default());
         let (instance, config) = (&self.sync.instance, self.sync.trafficless.as_ref());
-        let on_standby = source_pod::manifest(original, taken, &own, instance, config);
-        let mut pod = source_pod::manifest(original, &mounted, &own, instance, config);
+        let on_standby = source_pod::manifest(original, taken, &own, instance, config, ranges);
+        let mut pod = source_pod::manifest(original, &mounted, &own, instance, config, ranges);
         source_pod::shrink(&mut pod);
         clones::note_original(&mut pod, original, &on_standby["spec"]["volumes"]);
         let metadata = &mut pod["metadata"];

@@ -9,6 +9,7 @@ use farshore_common::object::{
 use farshore_common::projection::{Claim, Pod};
 use farshore_common::storage::Snapshot;
 use farshore_common::text::shell;
+use farshore_common::users::UserRanges;
 use farshore_common::{Problem, quantity, scheduling, snapshot, words};
 use farshore_testudo_api::DisasterInstance;
 use farshore_testudo_api::meta::labels;
@@ -36,6 +37,8 @@ pub struct Source {
     /// Read before the PVCs, so that the clone of a running pod is seen bound.
     pub pods: Vec<WithJson<Pod>>,
     pub claims: Vec<Claim>,
+    /// The ranges of those namespaces that have any.
+    pub user_ranges: Vec<UserRanges>,
     /// The PersistentVolumes of [`Self::protected`], and those without a `claimRef`.
     pub volumes: Vec<Value>,
     pub snapshots: Vec<Snapshot>,

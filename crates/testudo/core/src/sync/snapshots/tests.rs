@@ -70,7 +70,7 @@ fn one_pod_mounts_only_clones_on_the_source_and_only_the_applications_pvcs_on_th
         sync: &sync,
         run: &run,
     };
-    let pod = manifests.pod(original, taken, &source.affinities(original, taken));
+    let pod = manifests.pod(original, taken, &source.affinities(original, taken), &[]);
     let clone = prefix("shop") + "0-data";
     assert_eq!(Vec::from_iter(claims_of(&pod)), [("data", clone.as_str())]);
     assert_eq!(annotation(&pod, OFFERED_VOLUMES), "data");
