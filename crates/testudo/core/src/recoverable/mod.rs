@@ -31,6 +31,7 @@ use farshore_common::object::{find, is_deleted, name, text};
 pub use farshore_common::pod::Reference;
 use farshore_common::projection::{Node, Pod};
 use farshore_common::storage::Quota;
+use farshore_common::users::Pair;
 use farshore_common::{Cause, ObjectRef, Problem, conditions, meta, words};
 use farshore_testudo_api::app_restore::{
     AUTOMATION_NOT_HELD, FILES_IGNORED, OBJECTS_LEFT_OUT, OWNERS_UNREAD, Part,
@@ -55,6 +56,8 @@ use crate::volumes::{claim_name, left_behind, on_standby};
 pub struct Standby {
     /// Those of the protected namespaces that exist.
     pub namespaces: Vec<Value>,
+    /// All namespaces. Read only if there are [`SourceNeeds::user_ranges`].
+    pub all_namespaces: Vec<Value>,
     /// The keys of its workloads in a record of replicas.
     pub workloads: BTreeSet<String>,
     pub objects: Objects,
@@ -190,12 +193,31 @@ fn examine(seen: &Observed, standby: &Standby, report: &mut Report) {
         report.add_for_hooks(severity, cannot_run_hooks(seen.target));
     }
     lost(seen, standby, report);
+    judge_user_ranges(seen, standby, report);
     references::judge(seen, standby, report);
     needs::judge(seen, standby, report);
     let over_quota = quota::judge(seen, standby, report);
     launch::judge(seen, standby, &over_quota, report);
     if meta::annotation(&seen.instance.metadata, NODES_ON_DEMAND) != "true" {
         nodes::judge(seen, standby, report);
+    }
+}
+
+fn judge_user_ranges(seen: &Observed, standby: &Standby, report: &mut Report) {
+    for wanted in (seen.needs.source.iter()).flat_map(|source| &source.user_ranges) {
+        let pair = Pair {
+            source: seen.source,
+            target: seen.target,
+            wanted,
+            cluster: &standby.all_namespaces[..],
+            has_volumes: on_standby(&seen.data.volumes)
+                .any(|volume| volume.namespace == wanted.namespace),
+        };
+        match pair.problem(&seen.instance.metadata) {
+            Some(found) if found.prevents_start => report.add(Severity::Missing, found.problem),
+            Some(found) => report.add(Severity::Note, found.problem),
+            None => {}
+        }
     }
 }
 

@@ -11,6 +11,7 @@ use farshore_common::object::{
 use farshore_common::pod::Reference;
 use farshore_common::projection::Claim;
 use farshore_common::service::{chosen_ports, node_ports};
+use farshore_common::users::UserRanges;
 use farshore_common::{Cause, ObjectRef, Problem, words};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Volume};
 use farshore_testudo_api::instance::DisasterInstance;
@@ -62,6 +63,9 @@ pub struct SourceNeeds {
     /// The kinds of automation that a failover may not hold there.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub unholdable: BTreeSet<String>,
+    /// The ranges of those of its namespaces that have any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub user_ranges: Vec<UserRanges>,
     pub denied: Denied,
 }
 

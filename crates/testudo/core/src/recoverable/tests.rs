@@ -444,3 +444,31 @@ fn only_a_complete_log_clears_a_skipped_folder_and_an_unread_one_is_noted() {
         assert_eq!(found.first().map(|it| it.severity), expected, "{found:?}");
     }
 }
+
+#[test]
+fn another_user_range_holds_a_failover_of_volumes_and_a_shared_one_is_noted() {
+    use farshore_common::users::{UID_RANGE, UserRanges};
+    let namespace = |name: &str, users: &str| json!({"metadata": {"name": name, "annotations": {UID_RANGE: users}}});
+    let mut case = Case::new();
+    case.source().user_ranges = Vec::from_iter(UserRanges::read(&namespace("shop", "5000/100")));
+    case.standby.all_namespaces = vec![namespace("shop", "7000/100")];
+    case.passes();
+
+    case.synced.volumes = typed([json!({"namespace": "shop", "pvc": "data", "state": "Verified"})]);
+    case.standby.objects.claims =
+        typed([json!({"metadata": {"namespace": "shop", "name": "data"}})]);
+    let names = |case: &Case, severity: Severity, words: &str| {
+        let lines = case.report().lines(|found| found == severity);
+        lines.is_some_and(|lines| lines.contains(words))
+    };
+    assert!(names(
+        &case,
+        Severity::Missing,
+        "annotate namespace shop --overwrite"
+    ));
+
+    case.standby.all_namespaces =
+        vec![namespace("shop", "5000/100"), namespace("late", "5000/100")];
+    assert!(!names(&case, Severity::Missing, "namespace"));
+    assert!(names(&case, Severity::Note, "with namespace late"));
+}

@@ -149,7 +149,10 @@ async fn of_source(
         reader.deny("list horizontalpodautoscalers");
     }
     let served = served::kinds(cx, &reader.cluster, served::USUAL_AGE).await;
+    let user_ranges =
+        crate::application::user_ranges(cx, source, &instance.spec.namespaces).await?;
     Ok(SourceNeeds {
+        user_ranges,
         unholdable: served.map(|it| it.unholdable.clone()).unwrap_or_default(),
         unheld: application.unheld(source),
         unheld_owners: application.unheld_owners(),

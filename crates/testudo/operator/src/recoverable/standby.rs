@@ -46,7 +46,8 @@ pub(super) async fn read(
             .iter()
             .filter(|claim| phase(claim) == "Bound"),
     );
-    let (absent, trials, pods, volumes) = try_join!(
+    let (all_namespaces, absent, trials, pods, volumes) = try_join!(
+        all_namespaces(cluster, seen.needs),
         reader.absent(references, &objects),
         all(&objects.launches, |launch| Box::pin(try_out(
             cluster, launch
@@ -64,6 +65,7 @@ pub(super) async fn read(
     Ok(Standby {
         lacks_exec: lacks_exec(cx, cluster, seen.instance, held).await?,
         namespaces: found.into_iter().flatten().collect(),
+        all_namespaces,
         workloads: held.workloads.iter().map(|w| w.key(&w.namespace)).collect(),
         objects,
         trials,
@@ -108,6 +110,13 @@ async fn lacks_exec(
 /// A cluster-scoped object.
 async fn get(cluster: &ClusterClient, kind: Kind, name: &str) -> Result<Option<Value>, Cause> {
     Ok(cluster.json(kind, "").get(name).await?)
+}
+
+async fn all_namespaces(cluster: &ClusterClient, needs: &Needs) -> Result<Vec<Value>, Cause> {
+    if (needs.source.as_ref()).is_none_or(|source| source.user_ranges.is_empty()) {
+        return Ok(Vec::new());
+    }
+    Ok(cluster.json(kinds::NAMESPACE, "").list("").await?)
 }
 
 async fn services(reader: &Reader, needs: &Needs, own: &[&str]) -> Result<Vec<Value>, Cause> {
