@@ -22,6 +22,7 @@ pub mod lease;
 pub mod merge_patch;
 pub mod meta;
 pub mod migrate;
+pub mod names;
 pub mod needs;
 pub mod note;
 pub mod object;

@@ -107,10 +107,10 @@ impl Workload {
             spec["volumes"] = volumes.into();
         }
         // A trafficless pod may have the real name, and a generated one would change every message.
-        let stem: String = name(object).chars().take(50).collect();
+        let stem = crate::names::cut(name(object), 50);
         POD.manifest(json!({
             "metadata": {
-                "name": format!("{}-dry-run", stem.trim_end_matches(['.', '-'])),
+                "name": format!("{stem}-dry-run"),
                 "namespace": self.namespace(),
                 "labels": template["metadata"]["labels"],
                 "annotations": template["metadata"]["annotations"],

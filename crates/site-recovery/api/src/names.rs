@@ -1,22 +1,18 @@
 //! Names of what the product creates: pure functions of their owner's names.
 
+use farshore_common::names::{NAME_LIMIT, cut, derived};
 use sha2::{Digest, Sha256};
 
 use crate::VmRef;
 
 pub use farshore_common::LABEL_LIMIT;
-/// Most characters of an object's name (Kubernetes, DNS-1123 subdomain).
-const NAME_LIMIT: usize = 253;
 const FRONTEND_SUFFIX: &str = "-drbd";
+/// The longest name of a PVC that the name of its frontend contains in full.
+pub const BACKING_LIMIT: usize = NAME_LIMIT - FRONTEND_SUFFIX.len();
 
 /// Whether a name can be the value of a label.
 pub fn fits_label(name: &str) -> bool {
     name.len() <= LABEL_LIMIT
-}
-
-/// Whether the frontend PVC of this PVC has a name that can be.
-pub fn has_frontend(pvc: &str) -> bool {
-    pvc.len() + FRONTEND_SUFFIX.len() <= NAME_LIMIT
 }
 
 /// First eight hex digits of SHA-256 over `<zone-namespace-uid>/<vm-namespace>/<vm-name>`.
@@ -30,11 +26,8 @@ pub fn hash8(zone_namespace_uid: &str, vm: &VmRef) -> String {
 pub fn drbd_resource(zone_namespace_uid: &str, vm: &VmRef) -> String {
     let hash = hash8(zone_namespace_uid, vm);
     let middle = format!("{}-{}", vm.namespace, vm.name);
-    let middle: String = middle
-        .chars()
-        .take(63 - "drbd-".len() - 1 - hash.len())
-        .collect();
-    format!("drbd-{}-{hash}", middle.trim_end_matches(['-', '.']))
+    let middle = cut(&middle, LABEL_LIMIT - "drbd-".len() - 1 - hash.len());
+    format!("drbd-{middle}-{hash}")
 }
 
 /// The `<hash8>` at the end of a DRBDResource's name.
@@ -44,7 +37,7 @@ pub fn hash_of_resource(drbd_resource: &str) -> &str {
 
 /// PVC that the VM uses in place of `pvc`.
 pub fn frontend_pvc(pvc: &str) -> String {
-    format!("{pvc}{FRONTEND_SUFFIX}")
+    derived(pvc, FRONTEND_SUFFIX, NAME_LIMIT)
 }
 
 /// PV behind a frontend PVC: cluster-scoped, so it carries the namespace's share in the hash.
@@ -140,12 +133,8 @@ pub fn test_mark(uid: &str) -> String {
 /// `site-recovery-<protection-group>-<random>`: the namespace of a test's copies, its random part taken from
 /// the test's UID so that a restarted process finds it again.
 pub fn test_namespace(group: &str, uid: &str) -> String {
-    let cut: String = group.chars().take(43).collect();
     let mark: String = test_mark(uid).chars().take(5).collect();
-    format!(
-        "site-recovery-{}-{mark}",
-        cut.trim_end_matches(['-', '.']).replace('.', "-")
-    )
+    format!("site-recovery-{}-{mark}", cut(group, 43).replace('.', "-"))
 }
 
 /// The part of a hook's Job name that tells the request from another of its name.
@@ -159,9 +148,7 @@ pub fn hook_mark(failover_request: &str, uid: &str) -> String {
 /// its pods: a long name of the request is cut.
 pub fn hook_job(failover_request: &str, uid: &str, stage: &str, index: usize) -> String {
     let hash = hook_mark(failover_request, uid);
-    let cut: String = failover_request.chars().take(41).collect();
-    let cut = cut.trim_end_matches(['-', '.']);
-    format!("{cut}-{hash}-{stage}-{index}")
+    format!("{}-{hash}-{stage}-{index}", cut(failover_request, 41))
 }
 
 #[cfg(test)]

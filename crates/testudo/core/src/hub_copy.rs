@@ -1,6 +1,7 @@
 //! What each site keeps of the hub's objects.
 
 use farshore_common::hub::{only, portable};
+use farshore_common::names::{NAME_LIMIT, derived};
 use farshore_common::object::{annotation, is_deleted, items, name, text};
 use farshore_testudo_api::hub_copy::{EPOCH, Index, InstanceCopy, RECOVERING};
 use farshore_testudo_api::instance::condition::OVERLAP;
@@ -108,7 +109,8 @@ fn manifest(object: &Value) -> Value {
     let mut by_reference = |inline: &[&str], reference: &str, suffix: &str| {
         copy["spec"] = only(&object["spec"], |key| !inline.contains(&key));
         if copy["spec"][reference].is_null() {
-            copy["spec"][reference] = json!({"name": format!("{}-{suffix}", name(object))});
+            copy["spec"][reference] =
+                json!({"name": derived(name(object), &format!("-{suffix}"), NAME_LIMIT)});
         }
     };
     match text(&object["kind"]) {

@@ -3,6 +3,7 @@
 //! A request is named after its spec and after the earlier requests of that name that are over. So two users who see the
 //! same state create the same object, and the next request after its end gets another name.
 
+use farshore_common::names::cut;
 use farshore_common::{digest, object};
 use farshore_plan_api::RecoveryRun;
 use farshore_ramen_api::DRTest;
@@ -228,10 +229,6 @@ pub fn for_dry_run(new: &Value) -> Value {
 
 /// The subject is shortened first, so that the name still tells what it asks for.
 fn prefix(subject: &str, what: &str) -> String {
-    let cut = |text: &str, length: usize| {
-        let short: String = text.chars().take(length).collect();
-        short.trim_end_matches(['-', '.']).to_owned()
-    };
     let what = cut(what, STEM / 2);
     format!("{}-{what}-", cut(subject, STEM - what.len() - 1))
 }

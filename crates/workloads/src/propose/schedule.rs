@@ -1,5 +1,6 @@
 //! Turns a workload's points on or off, with a preview of what they cost.
 
+use farshore_common::names::{NAME_LIMIT, derived};
 use farshore_common::retention::{MOST_POINTS, Thinning, interval, short};
 use farshore_common::schedule::Schedule;
 use farshore_common::{meta, time, words};
@@ -354,7 +355,7 @@ impl PointSchedule {
         let schedule = Schedule::parse(&expression, None);
         let schedule = schedule.map_err(|why| Blocker::invalid("every", why))?;
         let (namespace, instance) = meta::namespace_and_name(&own.metadata);
-        let new = format!("{instance}-every-{every}");
+        let new = derived(instance, &format!("-every-{every}"), NAME_LIMIT);
         match meta::named(&syncs.policies, &new).map(data_schedule) {
             Some(Some(equal)) if interval(&equal) == wanted => {}
             Some(_) => {

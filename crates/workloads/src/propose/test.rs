@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::kind::NAMESPACE;
+use farshore_common::names::derived;
 use farshore_common::points::Point;
 use farshore_common::{meta, object, spelling, words};
 use farshore_ramen_api::test::{self as ramen, DRTestSpec};
@@ -76,8 +77,7 @@ impl Test {
 
 /// The default namespace for the copy of a protected one.
 fn drill_namespace(protected: &str) -> String {
-    let short = String::from_iter(protected.chars().take(63 - SUFFIX.len()));
-    short + SUFFIX
+    derived(protected, SUFFIX, farshore_common::LABEL_LIMIT)
 }
 
 pub(super) fn propose(cx: &Context, asked: &Test) -> Proposal {

@@ -2,6 +2,7 @@
 
 use farshore_common::converge::Write;
 use farshore_common::meta;
+use farshore_common::names::cut;
 use farshore_common::object::{
     deletion_time, has_finalizer, is_deleted, label, name, namespace, text,
 };
@@ -90,8 +91,7 @@ impl ReplicationRef {
         let usual = named(&own_vgr(id, meta::name(&o.vrg.metadata)));
         let digest = Sha256::digest(format!("{}/{id}", meta::path(&o.vrg.metadata)));
         let digest = hex::encode(digest);
-        let start: String = usual.name.chars().take(54).collect();
-        let unique = format!("{}-{digest:.8}", start.trim_end_matches(['-', '.']));
+        let unique = format!("{}-{digest:.8}", cut(&usual.name, 54));
         // The label has come from the other cluster, where a vendor may expect the same name.
         if usual.existing(o).is_some() || label(claim, labels::VGR_OWNER) == unique {
             named(&unique)

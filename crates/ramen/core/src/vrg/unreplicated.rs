@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use farshore_common::converge::Write;
 use farshore_common::last_copy::{Discard, OtherCopy, may_discard};
+use farshore_common::names::cut;
 use farshore_common::object::{annotation, find, is_deleted, label, name, namespace, path, uid};
 use farshore_common::snapshot::{self, SNAPSHOT};
 use farshore_common::storage::Snapshot;
@@ -168,8 +169,7 @@ pub(super) fn save_claim(pass: &mut Pass, replication: &Value, claim: &Pvc) -> b
 fn name_prefix(o: &Observed, replication: &Value, claim: &Pvc) -> String {
     let generation = &replication["metadata"]["generation"];
     let demotion = json!([uid(claim), epoch(&o.vrg.metadata), generation]);
-    let start: String = name(claim).chars().take(200).collect();
-    let start = start.trim_end_matches(['-', '.']);
+    let start = cut(name(claim), 200);
     format!("{start}-unreplicated-{:.12}-", digest::of(&demotion))
 }
 

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use farshore_common::conditions::{self, Truth};
+use farshore_common::names::cut;
 use farshore_common::{Note, meta};
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::{Failback, FailoverState as State};
@@ -97,10 +98,7 @@ pub(super) fn choose(seen: &FailoverContext, journal: &mut Journal) {
 }
 
 fn name(seen: &Observed) -> String {
-    let short = |text: &str, length| String::from_iter(text.chars().take(length));
-    let prefix = short(seen.name(), 50);
-    let prefix = prefix.trim_end_matches(['-', '.']);
-    format!("{prefix}-back-{}", short(seen.uid(), 5))
+    format!("{}-back-{:.5}", cut(seen.name(), 50), seen.uid())
 }
 
 /// Announces the failback of a restore that has just completed.

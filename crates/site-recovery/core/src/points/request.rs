@@ -37,7 +37,9 @@ pub(crate) fn name_on(cluster: &str, status: &ProtectionGroupStatus, name: &str)
 
 fn away_name(name: &str) -> String {
     let room = farshore_common::LABEL_LIMIT - AWAY.len();
-    String::from_iter(name.chars().take(room)) + AWAY
+    let start = String::from_iter(name.chars().take(room));
+    // No `-` may follow a dot.
+    format!("{}{AWAY}", start.trim_end_matches('.'))
 }
 
 /// A standby's side of a request.

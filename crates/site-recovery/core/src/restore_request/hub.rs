@@ -6,6 +6,7 @@
 use farshore_common::converge::Write;
 use farshore_common::kind::Kind;
 use farshore_common::meta;
+use farshore_common::names::cut;
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_group::{DesiredState, GroupMember};
 use farshore_site_recovery_api::restore_request::{RESTORED_BY, RestorePhase};
@@ -35,8 +36,10 @@ pub struct Repair<'a> {
 
 /// A name with a suffix that fits into a label.
 fn suffixed(name: &str, suffix: &str) -> String {
-    let start = String::from_iter(name.chars().take(names::LABEL_LIMIT - 1 - suffix.len()));
-    format!("{}-{suffix}", start.trim_end_matches(['-', '.']))
+    format!(
+        "{}-{suffix}",
+        cut(name, names::LABEL_LIMIT - 1 - suffix.len())
+    )
 }
 
 fn request_name(seen: &Observed, vm: &VmRef) -> String {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use farshore_common::inventory::Inventory;
 use farshore_common::kind::{NAMESPACE, PERSISTENT_VOLUME_CLAIM};
 use farshore_common::kubevirt::{Vm, Volume};
+use farshore_common::names::{NAME_LIMIT, derived};
 use farshore_common::object::name;
 use farshore_common::{isolation, meta, object};
 use farshore_site_recovery_api::meta::annotations;
@@ -108,7 +109,9 @@ impl Manifests<'_> {
                 "annotations": without(&old["metadata"]["annotations"], &[OUR_PREFIX]),
             }),
             (Some(Origin::State { .. }), _) => return None,
-            _ if self.is_copy() => json!({"name": format!("{}-{}", to.name, volume.name)}),
+            _ if self.is_copy() => {
+                json!({"name": derived(&to.name, &format!("-{}", volume.name), NAME_LIMIT)})
+            }
             _ => {
                 for field in ["accessModes", "resources"] {
                     if let Some(recorded) = old["spec"].get(field) {

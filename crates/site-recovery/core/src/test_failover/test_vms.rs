@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::names::{NAME_LIMIT, derived};
 use farshore_common::snapshot::is_clone;
 use farshore_common::storage::{self, Content};
 use farshore_common::{meta, object, quantity, words};
@@ -51,7 +52,7 @@ impl TestContext<'_> {
             .count()
             > 1;
         if shared {
-            format!("{}-{}", vm.name, vm.namespace)
+            derived(&vm.name, &format!("-{}", vm.namespace), NAME_LIMIT)
         } else {
             vm.name.clone()
         }

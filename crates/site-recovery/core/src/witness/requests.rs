@@ -142,7 +142,8 @@ pub(super) fn next(
     let short = |text: &str, length| String::from_iter(text.chars().take(length));
     // The group's UID keeps the name apart from those of a hub that was lost.
     let (group, uid) = (short(&seen.name, 36), short(&memory.group, 5));
-    let mut name = format!("{group}-witness-{term}-{uid}");
+    // No `-` may follow a dot.
+    let mut name = format!("{}-witness-{term}-{uid}", group.trim_end_matches('.'));
     if let Some(last) = held_back {
         let ended = last.status.as_ref()?.completion_time.as_ref()?.0;
         let pause = PAUSE * i32::try_from(earlier).ok()?;

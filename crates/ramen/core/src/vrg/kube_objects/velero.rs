@@ -2,6 +2,7 @@
 
 use farshore_common::converge::Write;
 use farshore_common::meta::{self, path};
+use farshore_common::names::{NAME_LIMIT, derived};
 use farshore_common::object::{find, is_deleted, items, name, namespace, phase, text};
 use farshore_common::text::given;
 use farshore_common::{Cause, ObjectRef, Problem, Seen};
@@ -58,7 +59,8 @@ pub(crate) fn recipe_key(o: &Observed, number: i64) -> String {
 
 pub(super) fn backup_name(o: &Observed, number: i64, group: &str, profile: &str) -> String {
     let (namespace, name) = meta::namespace_and_name(&o.vrg.metadata);
-    format!("{namespace}--{name}--{number}--{group}--{profile}")
+    let full = format!("{namespace}--{name}--{number}--{group}--{profile}");
+    derived(&full, "", NAME_LIMIT)
 }
 
 pub(super) fn restore_name(o: &Observed, index: usize) -> String {

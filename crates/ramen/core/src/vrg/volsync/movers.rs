@@ -2,8 +2,9 @@
 
 use farshore_common::converge::Write;
 use farshore_common::digest;
-use farshore_common::meta;
+use farshore_common::names::{NAME_LIMIT, derived};
 use farshore_common::object::{annotation, find, is_deleted, name, text, uid};
+use farshore_common::{LABEL_LIMIT, meta};
 use farshore_ramen_api::meta::annotations::DEPENDENTS;
 use farshore_ramen_api::volsync::{KEY_SECRET, SUBMARINER};
 use serde_json::{Value, json};
@@ -44,9 +45,14 @@ fn uses_submariner(o: &Observed) -> bool {
     meta::annotation(&o.vrg.metadata, SUBMARINER) == "true"
 }
 
-/// VolSync's name for the Service of a destination.
+/// VolSync's name for the Service of a destination. It replaces a name that does not fit by its CRC-32.
 fn service_name(parts: &Parts) -> String {
-    format!("volsync-rsync-tls-dst-{}", mover_name(&parts.pvc))
+    const PREFIX: &str = "volsync-rsync-tls-dst-";
+    let mover = mover_name(&parts.pvc);
+    if PREFIX.len() + mover.len() <= LABEL_LIMIT {
+        return format!("{PREFIX}{mover}");
+    }
+    format!("{PREFIX}{:08x}", crc32fast::hash(mover.as_bytes()))
 }
 
 /// Keeps the source as it should be, if the standby has told its address. It reads the PVC `claim`.
@@ -103,12 +109,6 @@ pub(super) fn ensure_destination(
 ) -> Option<String> {
     let (path, exported) = (parts.pvc.path(), uses_submariner(pass.o));
     let is_locked = side == Side::LockedDestination;
-    if exported && service_name(parts).len() > 63 {
-        pass.volsync_fails(format!(
-            "with Submariner, the name of PVC {path} may have 41 characters, or 34 with a dot"
-        ));
-        return None;
-    }
     let type_ = if exported || is_locked {
         "ClusterIP"
     } else {
@@ -148,7 +148,8 @@ fn ensure(pass: &mut Pass, parts: &Parts, side: Side, class: &str, mut spec: Val
         Side::LockedDestination => (REPLICATION_DESTINATION, destinations, "lock", "/locked"),
     };
     // A new name makes VolSync restart its pod, which reads the key only once.
-    let secret = format!("{}-vs-secret-{infix}-{}", pvc.name, key.id());
+    let suffix = format!("-vs-secret-{infix}-{}", key.id());
+    let secret = derived(&pvc.name, &suffix, NAME_LIMIT);
     let mut configs = o.volsync.spec.iter().flat_map(|it| &it.mover_config);
     let config = configs.find(|it| pvc.is(&it.pvc_namespace, &it.pvc_name));
     let mover = &mut spec["rsyncTLS"];

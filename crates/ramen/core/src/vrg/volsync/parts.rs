@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use farshore_common::names::{NAME_LIMIT, derived};
 use farshore_common::object::{
     self, annotation, creation_time, find, has_finalizer, label, name, namespace, text,
 };
@@ -272,14 +273,16 @@ impl<'a> Parts<'a> {
 }
 
 pub(super) fn replica_name(pvc: &VolSyncPvc) -> String {
-    format!("{}-vs-replica", pvc.name)
+    derived(&pvc.name, "-vs-replica", NAME_LIMIT)
 }
 
 /// The name of a PVC's source and destination. VolSync names a Service after it, which may have no dot.
 pub(super) fn mover_name(pvc: &VolSyncPvc) -> String {
+    // VolSync names a snapshot after it too, and does not shorten that name.
+    const LIMIT: usize = NAME_LIMIT - "volsync--src".len();
     if !pvc.name.contains('.') {
-        return pvc.name.clone();
+        return derived(&pvc.name, "", LIMIT);
     }
     let checksum: String = digest::of(&json!(pvc.name)).chars().take(6).collect();
-    format!("{}-{checksum}", pvc.name.replace('.', "-"))
+    derived(&pvc.name.replace('.', "-"), &format!("-{checksum}"), LIMIT)
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use farshore_common::names::{NAME_LIMIT, derived};
 use farshore_common::object::{self, annotation, is_deleted, items, name, text, true_condition};
 use farshore_common::{Cause, CauseKind, ObjectRef, Seen};
 use farshore_ramen_api::meta::annotations::{DRPC_NAME, DRPC_NAMESPACE};
@@ -69,10 +70,12 @@ pub(super) fn view_names(kind: Kind, namespace: &str, name: &str) -> [String; 2]
         "VolumeGroupSnapshotClass" => "vgsc",
         _ => &long,
     };
-    [short, other.as_deref().unwrap_or(short)].map(|type_| match namespace {
-        "" => format!("{name}-{type_}-mcv"),
-        _ => format!("{name}-{namespace}-{type_}-mcv"),
-    })
+    let stem = match namespace {
+        "" => name.to_owned(),
+        _ => format!("{name}-{namespace}"),
+    };
+    [short, other.as_deref().unwrap_or(short)]
+        .map(|type_| derived(&stem, &format!("-{type_}-mcv"), NAME_LIMIT))
 }
 
 async fn find_view(link: &ClusterLink<'_>, object: &RemoteObject) -> Result<Option<Value>> {

@@ -23,14 +23,16 @@ pub fn use_restored_disks(copy: &mut Value) {
     );
     let volumes = copy.pointer_mut("/spec/template/spec/volumes");
     for volume in volumes.and_then(Value::as_array_mut).into_iter().flatten() {
-        let backing = Volume(volume)
-            .direct_claim()
-            .and_then(|it| it.strip_suffix(&suffix));
-        if let Some(backing) = backing
-            && kept.iter().any(|original| stands_for(volume, original))
-        {
-            *volume = Volume(volume).on_claim(backing);
-        }
+        let Some(original) = kept.iter().find(|original| stands_for(volume, original)) else {
+            continue;
+        };
+        let frontend = Volume(volume).direct_claim().unwrap_or_default();
+        // The frontend of a claim with a very long name has only the start of that name.
+        let backing = match Volume(original).claim() {
+            Some(own) if names::frontend_pvc(own) == frontend => own,
+            _ => frontend.strip_suffix(&suffix).unwrap_or(frontend),
+        };
+        *volume = Volume(volume).on_claim(backing);
     }
 }
 

@@ -1,6 +1,7 @@
 //! What protection does with each volume of a VM, as far as its manifest decides that.
 
 use farshore_common::kubevirt::{Device, Vm, Vmi, Volume, VolumeSource};
+use farshore_common::names::derived;
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use serde_json::Value;
@@ -158,7 +159,8 @@ pub fn is_state(volume: &ProtectedVolume) -> bool {
 /// unprotection, is not copied again.
 pub fn copy_backing(resource: &str, claim: &str) -> String {
     let suffix = format!("-{}", names::hash_of_resource(resource));
-    format!("{}{suffix}", claim.strip_suffix(&suffix).unwrap_or(claim))
+    let stem = claim.strip_suffix(&suffix).unwrap_or(claim);
+    derived(stem, &suffix, names::BACKING_LIMIT)
 }
 
 /// The same for a disk that is added later. An anchor pod may still hold an earlier copy, so the name has the disk's index.

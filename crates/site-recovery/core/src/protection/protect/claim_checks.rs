@@ -254,18 +254,6 @@ fn disk(
     claim: &str,
     pvc: &str,
 ) -> Result<ProtectedVolume, Verdict> {
-    if !names::has_frontend(pvc) {
-        let suffix = names::frontend_pvc(pvc.strip_prefix(claim).unwrap_or_default());
-        let cause = format!(
-            "the name of PersistentVolumeClaim {}/{claim} (volume {name}) has {} characters, too many to append {suffix} for the replicated disk",
-            ctx.vm.namespace,
-            claim.len(),
-        );
-        return refuse(
-            condition::NAME_TOO_LONG,
-            cannot(cause).advise("Move the disk to a PVC with a shorter name"),
-        );
-    }
     let object = ObjectRef::new("PersistentVolumeClaim", &ctx.vm.namespace, claim).on(ctx.source);
     let not_ready = |state: &str| {
         let cause = Cause::of(object.clone(), format!("of volume {name} {state}"));

@@ -154,13 +154,6 @@ fn bad_input_lands_in_a_condition_that_says_what_to_do() {
         ("a name that no label can have", |s| {
             s.request.metadata.name = Some("n".repeat(64))
         }),
-        ("a claim whose replicated disk cannot be named", |s| {
-            let claim = "c".repeat(249);
-            volumes(
-                s,
-                json!([{"name": "root", "persistentVolumeClaim": {"claimName": claim}}]),
-            );
-        }),
     ];
     let mut told = String::new();
     for (name, change) in cases {

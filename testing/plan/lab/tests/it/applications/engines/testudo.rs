@@ -1,6 +1,7 @@
 //! Testudo, by docs/testudo. It has no schedule here: each sync is asked for.
 
 use anyhow::{Result, ensure};
+use farshore_common::names::derived;
 use farshore_lab::objects::text;
 use farshore_plan_lab::CombinedLab;
 use farshore_testudo_lab::state_of;
@@ -79,7 +80,7 @@ impl Engine for Testudo {
 
     async fn begin_test(&self, app: &Application) -> Result<Vec<String>> {
         let user = self.0.testudo_user()?;
-        let copies = Vec::from_iter(app.namespaces.iter().map(|it| format!("{it:.57}-drill")));
+        let copies = Vec::from_iter(app.namespaces.iter().map(|it| derived(it, "-drill", 63)));
         let mapping = Value::from_iter(app.namespaces.iter().cloned().zip(copies.clone()));
         let spec =
             json!({ "instanceName": app.name, "namespaceMapping": mapping, "confirmed": true });
