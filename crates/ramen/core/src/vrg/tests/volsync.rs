@@ -279,6 +279,36 @@ fn with_submariner_the_destination_is_exported_and_its_key_is_in_a_secret_only()
 }
 
 #[test]
+fn a_long_name_is_exported_under_the_name_that_volsync_gives_its_service() {
+    let fitting = "a".repeat(41);
+    for (name, expected) in [
+        (fitting.clone(), fitting.as_str()),
+        ("a".repeat(42), "e2146a55"),
+    ] {
+        let mut pvc = data();
+        pvc["name"] = json!(name);
+        let settings = json!({"rdSpec": [{"protectedPVC": pvc}]});
+        let mut o = site(Role::Secondary, None, "west", settings);
+        o.vrg.status.get_or_insert_default().rd_info = vec![typed(json!({"protectedPVC": pvc}))];
+        let marks = o.vrg.metadata.annotations.as_mut().unwrap();
+        marks.insert(SUBMARINER.into(), "true".into());
+        edit(&mut o.claims[0], |it| {
+            it["metadata"]["name"] = json!(format!("{name}-vs-replica"))
+        });
+        edit(&mut o.volumes[0], |it| {
+            it["spec"]["claimRef"]["name"] = json!(format!("{name}-vs-replica"))
+        });
+        let decision = decide(&o, now());
+        let destination = written(&decision, REPLICATION_DESTINATION).unwrap();
+        assert_eq!(object::name(destination), name);
+        o.volsync.destinations = vec![typed(destination.clone())];
+        let decision = decide(&o, now());
+        let service = object::name(written(&decision, kinds::SERVICE_EXPORT).unwrap());
+        assert_eq!(service, format!("volsync-rsync-tls-dst-{expected}"));
+    }
+}
+
+#[test]
 fn a_volume_that_the_new_primary_does_not_know_is_retained() {
     let settings = json!({"rdSpec": []});
     let mut o = site(Role::Secondary, Some(Action::Failover), "west", settings);
