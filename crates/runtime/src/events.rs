@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use farshore_common::Note;
-use farshore_common::names::cut;
+use farshore_common::{Note, names};
 use futures::future::BoxFuture;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Event, EventSource, ObjectReference};
@@ -190,7 +189,7 @@ impl Recorder {
             &now.as_microsecond().to_string(),
         ]
         .join("\n");
-        let object = cut(&key.name, 200);
+        let object = names::cut(&key.name, 200);
         // The time first: events of one second are told in the order of their names.
         let order = now.as_microsecond();
         let once = fnv1a(identity.as_bytes()) & 0xffff_ffff;

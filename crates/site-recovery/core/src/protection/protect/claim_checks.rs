@@ -7,7 +7,6 @@ use farshore_common::storage::mark::Engine;
 use farshore_common::{Cause, ObjectRef, Seen, spelling};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
-use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
