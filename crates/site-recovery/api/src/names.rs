@@ -163,6 +163,15 @@ mod tests {
     }
 
     #[test]
+    fn every_pvc_has_a_frontend_of_its_own() {
+        let fitting = "c".repeat(248);
+        assert_eq!(frontend_pvc(&fitting), format!("{fitting}-drbd"));
+        let [one, two] = ["1", "2"].map(|end| frontend_pvc(&format!("{fitting}{end}")));
+        assert!(one.len() <= 253 && one.ends_with("-drbd"), "{one}");
+        assert_ne!(one, two);
+    }
+
+    #[test]
     fn a_resource_is_named_after_namespace_vm_and_hash() {
         let name = drbd_resource("uid", &vm("shop", "db01"));
         assert!(name.starts_with("drbd-shop-db01-"), "{name}");

@@ -42,7 +42,7 @@ type Change = fn(&mut Observed);
 
 #[test]
 fn bad_input_lands_in_a_condition_that_says_what_to_do() {
-    let cases: [(&str, Change); 26] = [
+    let cases: [(&str, Change); 25] = [
         ("all is well", |_| {}),
         ("zone not validated", |s| {
             let zone = s.zone.as_mut().unwrap().status.as_mut().unwrap();
