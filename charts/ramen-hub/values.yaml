@@ -15,7 +15,7 @@ config:
   s3StoreProfiles: []
   # The only namespace whose DRPCs may protect other namespaces.
   ramenOpsNamespace: ramen-ops
-  # Whether a DRPC's field of this name may copy OpenShift's sa.scc annotations to the standby's namespaces.
+  # Accepted for RamenDR's settings, and not needed: OpenShift's user ranges follow by default.
   retainNamespaceSCCAcrossPeers: false
 # Log filter, as in RUST_LOG.
 logLevel: info

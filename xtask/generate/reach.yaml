@@ -308,6 +308,9 @@ charts:
         - {field: spec.kubeObjectProtection.recipeRef.namespace, needs: [vrgThere, vrgAnywhere]}
         - {field: spec.kubeObjectProtection.recipeRef.name, needs: [vrgHere]}
         - {field: spec.kubeObjectProtection.recipeParameters, needs: [vrgHere]}
+        - field: spec.primaryReport.needs.userRanges[]
+          example: {namespace: shop, users: 1000680000/10000}
+          needs: [vrgAnywhere]
       exempt:
         spec.pvcSelector: It selects within the checked namespaces.
         spec.kubeObjectProtection.kubeObjectSelector: It selects within the checked namespaces.

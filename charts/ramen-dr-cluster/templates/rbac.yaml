@@ -79,9 +79,10 @@ rules:
   - apiGroups: ["ramendr.openshift.io"]
     resources: ["volumereplicationgrouptests/status"]
     verbs: ["update"]
+  # It also gives a namespace that the hub has created the primary's user ranges.
   - apiGroups: [""]
     resources: ["namespaces"]
-    verbs: ["get", "list", "create", "delete"]
+    verbs: ["get", "list", "watch", "create", "patch", "delete"]
   - apiGroups: ["networking.k8s.io"]
     resources: ["networkpolicies"]
     verbs: ["create"]

@@ -120,7 +120,7 @@ pub struct DRPlacementControlSpec {
     #[serde(default)]
     #[schemars(schema_with = "upstream_fields::vol_sync")]
     pub vol_sync_spec: Option<Opaque>,
-    /// Copies the sa.scc annotations of the protected namespaces to the standby, if the hub's configuration has the same key.
+    /// Not needed: a namespace that Ramen creates on the standby always gets the primary's sa.scc annotations, if they are free there.
     #[serde(
         rename = "retainNamespaceSCCAcrossPeers",
         default,

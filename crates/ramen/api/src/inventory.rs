@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use farshore_common::inventory::{Entry, Id, Resource};
 use farshore_common::needs::{Api, UsedFields};
+use farshore_common::users::UserRanges;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -153,6 +154,7 @@ pub struct Comparison {
 
 /// What a cluster must have before a capture is restored there.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Needs {
     /// The custom resources in the capture.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -160,6 +162,12 @@ pub struct Needs {
     /// The cluster-scoped objects that it names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub objects: Vec<NeededObject>,
+    /// The user ranges that OpenShift has assigned to the application's namespaces.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub user_ranges: Vec<UserRanges>,
+    /// Those of these namespaces that have a protected PVC.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub namespaces_with_volumes: Vec<String>,
 }
 
 /// A cluster-scoped object.

@@ -80,11 +80,12 @@ pub(crate) fn frame(
     manager: &'static str,
     kubeconfig: Option<FindKubeconfig>,
 ) -> Frame {
+    let is_hub = kubeconfig.is_some();
     let engine = Engine {
         manager,
         group: GROUP,
         all_namespaces: true,
-        watch: Box::new(|_, read| watch(read)),
+        watch: Box::new(move |_, read| watch(read, is_hub)),
         kubeconfig,
         remote_read_timeout: Duration::from_secs(10),
         strict: true,
@@ -94,9 +95,10 @@ pub(crate) fn frame(
 }
 
 /// One watch for each kind, over all namespaces: applications are in hundreds. Secrets have none.
-fn watch(read: &Collection) -> Option<Watch> {
+fn watch(read: &Collection, is_hub: bool) -> Option<Watch> {
     match &*read.kind {
-        "StatefulSet" | "Secret" | "Namespace" | "ApplicationSet" => None,
+        "StatefulSet" | "Secret" | "ApplicationSet" => None,
+        "Namespace" if is_hub => None,
         "ConfigMap" => Some(Watch::cache(read.clone())),
         // Only their volumes matter. The rest of a pod is large, and may hold secrets.
         "Pod" => Some(Watch::cache(read.everywhere()).without(&[

@@ -55,14 +55,9 @@ impl Observed {
 /// Sets the condition Unsupported.
 pub(super) fn report(pass: &mut Pass, ignores_app_namespace: bool) {
     let (o, spec) = (pass.o, &pass.o.drpc.spec);
-    let copies_scc = o.retains_scc && !spec.protected_namespaces.is_empty();
     let unlabelled = o.last_error.as_ref();
     let mut all = vec![
         ("spec.dryRun (it blocks every action)", spec.dry_run),
-        (
-            "spec.retainNamespaceSCCAcrossPeers (it needs spec.protectedNamespaces, and the same key in the hub's config)",
-            spec.retain_namespace_scc_across_peers && !copies_scc,
-        ),
         (
             "labels and annotations of spec.protectedNamespaces (the standby does not let the hub patch namespaces)",
             unlabelled.is_some_and(namespaces::lacks_permission_to_label),

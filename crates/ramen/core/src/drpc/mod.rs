@@ -94,8 +94,6 @@ pub struct Observed {
     pub drpc: DRPlacementControl,
     /// The hub's settings.
     pub config: RamenConfig,
-    /// Whether they allow `spec.retainNamespaceSCCAcrossPeers`.
-    pub retains_scc: bool,
     /// Its DRPolicy.
     pub policy: Option<DRPolicy>,
     /// Its placement.

@@ -2,6 +2,7 @@
 
 use farshore_common::meta::path;
 use farshore_common::object::{is_deleted, label};
+use farshore_common::users::is_range_key;
 use farshore_common::{Cause, CauseKind, ObjectRef, Seen};
 use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_api::drpc::Primary;
@@ -121,7 +122,7 @@ pub(super) fn ensure(pass: &mut Pass, primary: &Primary) {
                 on_origin(namespace, is_new)
             } else {
                 let source = origin.namespaces.get(name);
-                on_standby(o, namespace, source.and_then(|it| it.shown.present()))
+                on_standby(namespace, source.and_then(|it| it.shown.present()))
             };
             pass.steps.extend(manifest.map(|manifest| Step::Namespace {
                 cluster: site.name.clone(),
@@ -145,7 +146,7 @@ fn on_origin(namespace: &Namespace, is_new: bool) -> Option<Value> {
     }
 }
 
-fn on_standby(o: &Observed, namespace: &Namespace, source: Option<&Value>) -> Option<Value> {
+fn on_standby(namespace: &Namespace, source: Option<&Value>) -> Option<Value> {
     let shown = match &namespace.shown {
         Seen::Present(shown) if !is_deleted(shown) => Some(shown),
         Seen::Absent => None,
@@ -154,11 +155,10 @@ fn on_standby(o: &Observed, namespace: &Namespace, source: Option<&Value>) -> Op
     // A namespace of somebody else keeps the values that it has.
     let theirs = shown.filter(|shown| label(shown, CREATED_BY_RAMEN) != "true");
     let mut wanted = theirs.map_or_else(created, |_| json!({}));
-    let copies_scc = o.retains_scc && o.drpc.spec.retain_namespace_scc_across_peers;
     for (part, key, value) in source.into_iter().flat_map(marks) {
         let own = theirs.and_then(|theirs| theirs["metadata"][part].get(key));
-        // OpenShift gives each cluster's namespace its own range of user IDs.
-        let local = LOCAL.contains(&key) || (key.contains("sa.scc") && !copies_scc);
+        // Only the standby's operator sees whether a user range is free there.
+        let local = LOCAL.contains(&key) || is_range_key(key);
         if !local && own.is_none_or(|own| own == value) {
             wanted["metadata"][part][key] = value.clone();
         }

@@ -66,7 +66,6 @@ impl DrpcEnv {
                 "spec": {"placementRef": {"name": "p"}, "drPolicyRef": {"name": "policy"}, "pvcSelector": {}, "preferredCluster": "east"},
             })),
             config: RamenConfig::default(),
-            retains_scc: false,
             policy: Some(of(json!({
                 "metadata": {"name": "policy"}, "spec": {"schedulingInterval": "0m", "drClusters": ["east", "west"]},
                 "status": {"drType": "Regional", "async": {"peerClasses": [class]}, "conditions": [condition("Validated", 1)]},

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use farshore_common::converge::{Decided, Pending, Reads, Write, after};
 use farshore_common::isolation::{self, POLICY};
 use farshore_common::object::{is_deleted, label, name};
+use farshore_common::users::{UserRanges, annotations_for_copy};
 use farshore_common::words::list_by;
 use farshore_ramen_api::test::{LABEL, NetworkIsolation};
 use k8s_openapi::api::core::v1::Namespace;
@@ -13,11 +14,10 @@ use serde_json::{Value, json};
 use super::subject::Observed;
 use crate::kinds::NAMESPACE;
 
-/// The labels and annotations that decide as which user and on which nodes a pod runs. Others could make a GitOps tool or a
+/// The labels and annotations that decide which pods are admitted, and on which nodes they run. Others could make a GitOps tool or a
 /// network take the copy for the application.
-const INHERITED: [&str; 4] = [
+const INHERITED: [&str; 3] = [
     "pod-security.kubernetes.io/",
-    "openshift.io/sa.scc.",
     "openshift.io/node-selector",
     "scheduler.alpha.kubernetes.io/",
 ];
@@ -29,8 +29,12 @@ pub(super) fn create(o: &Observed, reads: &Reads) -> Decided<()> {
     for (original, copy) in &o.status.namespaces {
         match reads.get::<Value>(NAMESPACE, "", copy)? {
             None => {
-                let model = reads.get(NAMESPACE, "", original)?.unwrap_or_default();
-                let manifest = manifest(o, copy, model, is_isolated);
+                let model: Namespace = reads.get(NAMESPACE, "", original)?.unwrap_or_default();
+                let mut cluster: Vec<Value> = Vec::new();
+                if UserRanges::read(&model.metadata).is_some() {
+                    cluster = reads.list(NAMESPACE, "", "")?;
+                }
+                let manifest = manifest(o, copy, model, is_isolated, &cluster);
                 due.push(Write::Create(NAMESPACE, manifest));
             }
             Some(found) if label(&found, LABEL) != o.id() => {
@@ -54,7 +58,14 @@ pub(super) fn create(o: &Observed, reads: &Reads) -> Decided<()> {
     after(due)
 }
 
-fn manifest(o: &Observed, name: &str, model: Namespace, is_isolated: bool) -> Value {
+fn manifest(
+    o: &Observed,
+    name: &str,
+    model: Namespace,
+    is_isolated: bool,
+    cluster: &[Value],
+) -> Value {
+    let ranges = annotations_for_copy(&model.metadata, cluster);
     let inherited = |all: Option<BTreeMap<String, String>>| {
         let mut all = all.unwrap_or_default();
         all.retain(|key, _| INHERITED.iter().any(|it| key.starts_with(it)));
@@ -65,7 +76,8 @@ fn manifest(o: &Observed, name: &str, model: Namespace, is_isolated: bool) -> Va
     if is_isolated {
         isolation::confine(&mut labels);
     }
-    let annotations = inherited(model.metadata.annotations);
+    let mut annotations = inherited(model.metadata.annotations);
+    annotations.extend(ranges);
     let metadata = json!({"name": name, "labels": labels, "annotations": annotations});
     NAMESPACE.manifest(json!({"metadata": metadata}))
 }

@@ -39,6 +39,7 @@ mod summary;
 mod tests;
 mod unreplicated;
 mod upload;
+mod user_ranges;
 mod verdict;
 pub mod volsync;
 
@@ -147,6 +148,8 @@ pub struct Observed {
     pub unreplicated: Vec<Snapshot>,
     /// Those of [`Self::namespaces_to_check`] that are being deleted.
     pub deleted_namespaces: BTreeSet<String>,
+    /// All namespaces if [`Self::reads_all_namespaces`], else those of [`Self::namespaces`] that exist.
+    pub cluster_namespaces: Vec<Value>,
 }
 
 /// How much of the stores a decision needs.
@@ -226,6 +229,7 @@ impl Observed {
             inventory: Default::default(),
             unreplicated: Vec::new(),
             deleted_namespaces: BTreeSet::new(),
+            cluster_namespaces: Vec::new(),
         }
     }
 

@@ -47,6 +47,7 @@ pub(super) async fn vrg(cx: &Context, vrg: VolumeReplicationGroup) -> Result<Obs
             o.claims.extend(claims.list(&owned).await?);
         }
     }
+    o.cluster_namespaces = cluster_namespaces(frame, &o).await?;
     o.deleted_namespaces = deleted(frame, o.namespaces_to_check()).await?;
     if o.is_primary() && !o.is_deleted() {
         o.classes = config::replication_classes(&frame.cached()).await?;
@@ -125,6 +126,20 @@ async fn ceph_configs(frame: &Frame, o: &mut Observed) -> Result<()> {
         o.ceph_configs.extend(maps.get(name).await.ok().flatten());
     }
     Ok(())
+}
+
+async fn cluster_namespaces(frame: &Frame, o: &Observed) -> Result<Vec<Value>> {
+    let objects = frame
+        .local::<Value>(kinds::NAMESPACE, "")
+        .wake_on(&["/metadata/annotations"]);
+    if o.reads_all_namespaces() {
+        return objects.list("").await;
+    }
+    let mut own = Vec::new();
+    for name in o.namespaces() {
+        own.extend(objects.get(name).await?);
+    }
+    Ok(own)
 }
 
 /// Those of these namespaces that are being deleted.

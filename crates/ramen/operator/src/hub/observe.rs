@@ -4,33 +4,22 @@ use std::sync::Arc;
 
 use farshore_common::object::has_finalizer;
 use farshore_common::{Seen, meta};
-use farshore_ramen_api::config::HUB;
 use farshore_ramen_api::meta::{finalizers, labels};
 use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
 use farshore_ramen_core::drpc::{Delivery, Namespace, Observed, Placement, Site};
 use farshore_ramen_core::policy::policy_of;
 use farshore_ramen_core::vrg::Reading;
 use farshore_ramen_core::{kinds, migrate};
-use serde::Deserialize;
 use serde_json::Value;
 
 use super::Context;
 use super::transport::{RemoteObject, Transport, decoded};
-use crate::{Result, shared};
-
-/// What the DRPC needs of the hub's settings, beside `RamenConfig`.
-#[derive(Clone, Deserialize)]
-struct Settings {
-    #[serde(rename = "retainNamespaceSCCAcrossPeers", default)]
-    retains_scc: bool,
-}
+use crate::Result;
 
 pub(super) async fn drpc(cx: &Context, drpc: DRPlacementControl) -> Result<Observed> {
     let frame = &cx.frame;
     let mut o = Observed {
         config: cx.config().await?,
-        retains_scc: drpc.spec.retain_namespace_scc_across_peers
-            && shared::config::<Settings>(frame, HUB).await?.retains_scc,
         policy: policy(cx, &drpc).await?,
         placement: placement(cx, &drpc).await?,
         last_error: cx.frame.failed_steps(),

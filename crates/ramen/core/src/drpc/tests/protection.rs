@@ -278,10 +278,9 @@ fn everything_without_effect_is_named() {
     env.annotate(diff, "true");
     env.annotate(annotations::APP_NAMESPACE, "other");
     env.o.drpc.spec.dry_run = true;
-    env.o.drpc.spec.retain_namespace_scc_across_peers = true;
     env.o.policy.as_mut().unwrap().spec.network_mapping_ref = Some(of(json!({"name": "map"})));
     assert_eq!(env.run(), NOTHING);
-    for field in [diff, "app-namespace", "dryRun", "SCC", "networkMapping"] {
+    for field in [diff, "app-namespace", "dryRun", "networkMapping"] {
         env.assert_says(UNSUPPORTED, "True", field);
     }
 }
@@ -320,9 +319,9 @@ fn the_standby_gets_the_marks_of_a_namespace_and_keeps_its_own() {
         "annotations": {"note": "x", "openshift.io/sa.scc.uid-range": "1000/10"},
     }});
     let mut env = DrpcEnv::discovered();
-    env.has_namespace("east", Seen::Present(source.clone()), Seen::Absent);
+    env.has_namespace("east", Seen::Present(source), Seen::Absent);
     env.has_namespace("west", Seen::Absent, Seen::Absent);
-    let mut copy = json!({
+    let copy = json!({
         "labels": {labels::CREATED_BY_RAMEN: "true", "team": "a", "level": "privileged"},
         "annotations": {"note": "x"},
     });
@@ -331,11 +330,6 @@ fn the_standby_gets_the_marks_of_a_namespace_and_keeps_its_own() {
     let applied = Seen::Present(json!({"metadata": copy}));
     env.has_namespace("west", applied.clone(), applied);
     assert_eq!(env.namespaces_sent(), []);
-    env.o.drpc.spec.retain_namespace_scc_across_peers = true;
-    assert_eq!(env.namespaces_sent(), []);
-    env.o.retains_scc = true;
-    copy["annotations"] = source["metadata"]["annotations"].clone();
-    assert_eq!(env.namespaces_sent(), [("west".into(), copy)]);
 
     let theirs = json!({"metadata": {"labels": {"level": "restricted"}}});
     env.has_namespace("west", Seen::Present(theirs), Seen::Absent);

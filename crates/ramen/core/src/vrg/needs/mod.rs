@@ -24,7 +24,7 @@ use farshore_ramen_api::conditions::RECOVERABLE;
 use farshore_ramen_api::inventory::{NeededObject, Needs};
 use farshore_ramen_api::meta::annotations::{DESTINATION, IGNORE_NEEDS, PRIMARY_CLUSTER};
 
-use super::{Observed, POLL, Pass, doubts, inventory};
+use super::{Observed, POLL, Pass, doubts, inventory, user_ranges};
 use crate::kinds::{self, Kind, PERSISTENT_VOLUME_CLAIM};
 
 /// The kinds that a secondary looks up. The hub compares the StorageClasses of protected PVCs.
@@ -109,12 +109,17 @@ pub(super) fn run(pass: &mut Pass) {
     if !o.is_primary() {
         pass.status.needs = o.asked_needs();
         (reason, all) = ("StandbyIncomplete", lacking(o));
+        all.extend(user_ranges::follow(pass).into_iter().map(|found| Finding {
+            is_certain: found.prevents_start,
+            ..Finding::warning(found.problem)
+        }));
     } else if o.is_home() {
         if let Some(captured) = &o.needs.captured {
             pass.status.needs = of_cluster(o, captured);
         } else if o.vrg.spec.kube_object_protection.is_none() {
             pass.status.needs = None;
         }
+        user_ranges::report(pass);
         all.extend(terminating(o).map(Finding::warning));
         all.extend(left_out(o));
     }
@@ -169,6 +174,7 @@ fn of_cluster(o: &Observed, captured: &Captured) -> Option<Needs> {
     let needs = Needs {
         apis: apis.cloned().collect(),
         objects,
+        ..Needs::default()
     };
     (needs != Needs::default()).then_some(needs)
 }

@@ -4,6 +4,7 @@ use farshore_common::converge::Write;
 use farshore_common::digest;
 use farshore_common::names::{NAME_LIMIT, derived};
 use farshore_common::object::{annotation, find, is_deleted, name, text, uid};
+use farshore_common::users::{UserRanges, pod_user};
 use farshore_common::{LABEL_LIMIT, meta};
 use farshore_ramen_api::meta::annotations::DEPENDENTS;
 use farshore_ramen_api::volsync::{KEY_SECRET, SUBMARINER};
@@ -14,6 +15,9 @@ use super::parts::{Parts, mover_name, replica_name};
 use crate::kinds::{Kind, REPLICATION_DESTINATION, REPLICATION_SOURCE, SECRET, SERVICE_EXPORT};
 use crate::policy::interval_seconds;
 use crate::vrg::{Observed, Pass};
+
+/// Annotation of a namespace: VolSync runs its pods as root there.
+const PRIVILEGED_MOVERS: &str = "volsync.backube/privileged-movers";
 
 /// RamenDR's manual trigger that ends the schedule.
 pub(super) const STOP_SCHEDULE: &str = "PREPARE-FOR-FINAL-SYNC-STOP-SCHEDULING";
@@ -158,6 +162,13 @@ fn ensure(pass: &mut Pass, parts: &Parts, side: Side, class: &str, mut spec: Val
     mover["keySecret"] = json!(secret);
     mover["moverSecurityContext"] = json!(config.and_then(|it| it.mover_security_context.as_ref()));
     mover["moverServiceAccount"] = json!(config.and_then(|it| it.mover_service_account.as_ref()));
+    // Such a mover has permissions of its own, which may allow any user.
+    let is_exempt = !mover["moverServiceAccount"].is_null()
+        || (o.cluster_namespace(&pvc.namespace))
+            .is_some_and(|found| annotation(found, PRIVILEGED_MOVERS) == "true");
+    if !is_exempt && let Some(ranges) = o.user_ranges(&pvc.namespace) {
+        fit_user(&mut mover["moverSecurityContext"], &ranges);
+    }
     let found = match find(all, &pvc.namespace, &mover_name(pvc)) {
         None => {
             let manifest =
@@ -191,6 +202,18 @@ fn ensure(pass: &mut Pass, parts: &Parts, side: Side, class: &str, mut spec: Val
     if is_new || !has(&found.spec, &spec) {
         let patch = json!({"metadata": {"annotations": {DEPENDENTS: created}}, "spec": spec});
         pass.write([Write::patch(kind, found, patch)]);
+    }
+}
+
+/// One `moverConfig` serves both sites, and OpenShift refuses a user or a group outside the namespace's ranges.
+fn fit_user(context: &mut Value, ranges: &UserRanges) {
+    let configured = context["runAsUser"].as_i64();
+    let user = pod_user(Some(ranges), configured);
+    if configured != Some(user) {
+        let mut fields = context.as_object().cloned().unwrap_or_default();
+        fields.insert("runAsUser".into(), user.into());
+        fields.remove("fsGroup");
+        *context = fields.into();
     }
 }
 
@@ -230,4 +253,29 @@ pub(super) fn delete(pass: &mut Pass, kind: Kind, mover: Option<&Mover>) -> bool
     let live = mover.filter(|it| !is_deleted(*it));
     pass.write(live.map(|it| Write::delete(kind, it)));
     mover.is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mover_runs_as_a_user_that_its_namespace_allows() {
+        let ranges = UserRanges {
+            users: "5000/100".into(),
+            ..UserRanges::default()
+        };
+        let allowed = json!({"runAsUser": 5001, "fsGroup": 5001});
+        for (mut context, fitted) in [
+            (Value::Null, json!({"runAsUser": 5000})),
+            (
+                json!({"runAsUser": 999, "runAsGroup": 999, "fsGroup": 999}),
+                json!({"runAsUser": 5000, "runAsGroup": 999}),
+            ),
+            (allowed.clone(), allowed),
+        ] {
+            fit_user(&mut context, &ranges);
+            assert_eq!(context, fitted);
+        }
+    }
 }
