@@ -122,7 +122,11 @@ charts:
         - {field: "metadata.annotations[testudo.softcdata.com/ensure-storage]", needs: [getOperatorSecrets]}
         - {field: spec.veleroInstall.registryCredentialSecretRef.name, needs: [getOperatorSecret]}
         - {field: spec.veleroInstall.imageRegistry, needs: [runCode]}
+        - {field: spec.site.helperImage, needs: [runCode]}
+        - {field: spec.site.registries, needs: [runCode]}
       exempt:
+        spec.site.storageClasses: Any PVC may name a class.
+        spec.site.ingressClasses: Any Ingress may name a class.
         spec.veleroInstall.bslEndpoint: The permission to write Clusters is the one to set up the sites.
         spec.imageSources: It has no effect.
     storagerepositories.testudo.softcdata.com:

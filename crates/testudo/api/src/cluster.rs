@@ -1,16 +1,20 @@
 //! Cluster: a workload cluster that the operator may use.
 
+use std::collections::BTreeMap;
+
 use farshore_common::LocalRef;
 use farshore_common::text::given;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
 /// Condition of a Cluster with `veleroInstall`: whether the operator installs and upgrades its Velero.
 pub const VELERO_MANAGED: &str = "VeleroManaged";
 /// Condition of a Cluster, only while its credential lacks or may lack something that `charts/testudo-access.yaml` grants.
 pub const PERMISSIONS_COMPLETE: &str = "PermissionsComplete";
+/// Condition of a Cluster, only while it lacks a class that its `spec.site` names.
+pub const CLASSES_MISSING: &str = "ClassesMissing";
 
 /// Registers a workload cluster.
 #[serde_with::skip_serializing_none]
@@ -44,7 +48,9 @@ pub struct ClusterSpec {
     pub token: Option<String>,
     /// URL of the API server. The operator's system trust store must include its CA.
     pub endpoint: Option<String>,
-    /// Has no effect. To rewrite images, use the instance's restorePolicy.
+    /// The classes and registries of this cluster, where they differ from the others'.
+    pub site: Option<Site>,
+    /// Has no effect. To rewrite images, use site.registries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub image_sources: Vec<ImageSource>,
     /// Has the operator install and upgrade Velero, unless the cluster has one of its own. May be empty.
@@ -62,6 +68,48 @@ impl ClusterSpec {
     pub fn velero_namespace(&self) -> &str {
         given(&self.velero_namespace).unwrap_or(crate::velero::NAMESPACE)
     }
+}
+
+/// What a cluster calls the things that differ between sites. You choose the keys. Values with the same key on two Clusters
+/// replace each other, in both directions.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Site {
+    /// Its StorageClasses, such as `{fast: gp3}`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "classes_schema")]
+    pub storage_classes: BTreeMap<String, String>,
+    /// Its IngressClasses, such as `{public: nginx}`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "classes_schema")]
+    pub ingress_classes: BTreeMap<String, String>,
+    /// The prefixes of its images, such as `{apps: registry.east.example/shop}`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "registries_schema")]
+    pub registries: BTreeMap<String, String>,
+    /// An image with the BusyBox tools, for Testudo's own pods on this cluster. Default `docker.io/library/busybox:1.36`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub helper_image: Option<String>,
+}
+
+fn classes_schema(_: &mut SchemaGenerator) -> Schema {
+    distinct_values(r"^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$")
+}
+
+fn registries_schema(_: &mut SchemaGenerator) -> Schema {
+    distinct_values(r"^[a-zA-Z0-9][-a-zA-Z0-9._:]*(/[-a-z0-9._]+)*$")
+}
+
+fn distinct_values(pattern: &str) -> Schema {
+    json_schema!({
+        "type": "object",
+        "maxProperties": 32,
+        "additionalProperties": {"type": "string", "maxLength": 253, "pattern": pattern},
+        "x-kubernetes-validations": [{
+            "rule": "self.all(a, self.exists_one(b, self[a] == self[b]))",
+            "message": "each value may have only one key, or a restore from this cluster could not choose between them",
+        }],
+    })
 }
 
 /// Reference to a kubeconfig in a Secret.
@@ -91,7 +139,7 @@ pub struct ImageSource {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct VeleroInstall {
-    /// Replaces `docker.io/velero` in the images of Velero and its AWS plugin. Trafficless pods do not use it.
+    /// Replaces `docker.io/velero` in the images of Velero and its AWS plugin. Testudo's own pods use site.helperImage.
     pub image_registry: Option<String>,
     /// Secret of the type kubernetes.io/dockerconfigjson in the operator's namespace, with which Velero's pods pull those images.
     #[serde(default, deserialize_with = "crate::reference::named")]
@@ -145,7 +193,7 @@ pub struct ClusterStatus {
     pub ready_timestamp: Option<Time>,
     /// The generation that was probed.
     pub observed_generation: Option<i64>,
-    /// Ready, Copied, VeleroManaged, and warnings while they apply: VeleroVersionLimited, VeleroVersionUntested, TokenExpiring, NodeAgentDegraded, PermissionsComplete.
+    /// Ready, Copied, VeleroManaged, and warnings while they apply: VeleroVersionLimited, VeleroVersionUntested, TokenExpiring, NodeAgentDegraded, ClassesMissing, PermissionsComplete.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
     /// Whether spec.veleroInstall was set without effect. Nothing is installed until you remove that field and set it again.

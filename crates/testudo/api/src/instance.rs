@@ -417,6 +417,8 @@ pub mod condition {
     pub const ROLE_DRIFT: &str = "RoleDrift";
     /// Names an earlier instance that protects some of the same things. No sync starts while it is there.
     pub const OVERLAP: &str = "Overlap";
+    /// Names a part of `spec.restorePolicy` that cannot be applied from the standby to the primary.
+    pub const RESTORE_POLICY_IRREVERSIBLE: &str = "RestorePolicyIrreversible";
 }
 
 /// Reasons of its status and conditions. That of a failed sync is copied.

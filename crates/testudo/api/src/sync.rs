@@ -197,7 +197,7 @@ pub struct Trigger {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TrafficlessConfig {
-    /// An image with the BusyBox tools that the target can pull. Default `docker.io/library/busybox:1.36`.
+    /// An image with the BusyBox tools. Its registry is mapped for each cluster, as the application's is. Default: each Cluster's site.helperImage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
     /// The pod's command. Default `sleep 3600`.

@@ -7,7 +7,7 @@ use farshore_common::meta;
 use farshore_common::text::shell;
 use farshore_common::{Cause, CauseKind, Note, ObjectRef, Problem, Seen, words};
 use farshore_testudo_api::cluster::{
-    Cluster, ClusterPhase, ClusterStatus, PERMISSIONS_COMPLETE, VELERO_MANAGED,
+    CLASSES_MISSING, Cluster, ClusterPhase, ClusterStatus, PERMISSIONS_COMPLETE, VELERO_MANAGED,
 };
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -93,6 +93,8 @@ pub struct Probe {
     pub velero_version: Option<String>,
     /// What the credential may do, if that was asked this time.
     pub granted: Option<Granted>,
+    /// The classes of `spec.site` that do not exist, each as its kind and name.
+    pub missing_classes: Vec<String>,
 }
 
 fn count(workload: &Value, field: &str) -> i64 {
@@ -129,6 +131,16 @@ impl Probe {
             others: self.others.clone(),
             parts: self.denied.clone().map_or(Seen::Absent, Seen::Unknown),
         }
+    }
+
+    fn missing_classes(&self, name: &str) -> Option<String> {
+        if self.missing_classes.is_empty() {
+            return None;
+        }
+        Some(format!(
+            "Cluster {name} has no {}. Create the class there, or correct spec.site.",
+            words::list(&self.missing_classes)
+        ))
     }
 
     fn missing_kinds(&self) -> Vec<&'static str> {
@@ -437,6 +449,7 @@ pub fn decide(
                 (1..all).contains(&ready).then_some(degraded),
             );
             report_permissions(&mut report, name, probed);
+            report.warn(CLASSES_MISSING, probed.missing_classes(name));
             probed.fault(name, status.velero_version.as_deref(), install)
         }
     };

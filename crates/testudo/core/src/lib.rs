@@ -31,6 +31,7 @@ pub mod schedule;
 mod selectors;
 pub mod served;
 pub mod settings;
+pub mod sites;
 pub mod statistics;
 pub mod storage;
 pub mod sync;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use farshore_common::object::items;
+use farshore_common::object::{find, items};
 use farshore_common::{Cause, CauseKind};
 use farshore_runtime::kubeconfig::Stored;
 use farshore_runtime::metrics::{Figures, labels};
@@ -11,10 +11,11 @@ use farshore_testudo_api::meta::annotations::{ENSURE_STORAGE, ENSURE_STORAGE_SOU
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::{Cluster, StorageRepository, velero};
 use farshore_testudo_core::cluster::{Observed, Probe, decide, probe_failed, refused};
-use farshore_testudo_core::kinds;
+use farshore_testudo_core::modifiers::ClassKind;
 use farshore_testudo_core::readiness::Fault;
 use farshore_testudo_core::velero_install::decide as decide_installation;
 use farshore_testudo_core::velero_install::manifests::{NODE_AGENT, SERVER};
+use farshore_testudo_core::{kinds, sites};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde::de::IgnoredAny;
@@ -145,6 +146,28 @@ async fn count(remote: &ClusterClient, kind: kinds::Kind) -> Result<i64> {
     Ok(remote.view::<IgnoredAny>(kind, "").list("").await?.len() as i64)
 }
 
+async fn missing_classes(remote: &ClusterClient, cluster: &Cluster) -> Result<Vec<String>> {
+    let mut missing = Vec::new();
+    let Some(site) = &cluster.spec.site else {
+        return Ok(missing);
+    };
+    for (kind, listed) in [
+        (ClassKind::Storage, kinds::STORAGE_CLASS),
+        (ClassKind::Ingress, kinds::INGRESS_CLASS),
+    ] {
+        let named = sites::classes(site, kind);
+        if named.is_empty() {
+            continue;
+        }
+        let existing = remote.json(listed, "").list("").await?;
+        let absent = named
+            .values()
+            .filter(|class| find(&existing, "", class).is_none());
+        missing.extend(absent.map(|class| format!("{} {class}", listed.kind)));
+    }
+    Ok(missing)
+}
+
 async fn ask(remote: &ClusterClient, cluster: &Cluster) -> Result<Probe> {
     let system = remote
         .json(kinds::NAMESPACE, "")
@@ -156,6 +179,7 @@ async fn ask(remote: &ClusterClient, cluster: &Cluster) -> Result<Probe> {
         nodes: count(remote, kinds::NODE).await?,
         namespaces: count(remote, kinds::NAMESPACE).await?,
         namespace: remote.namespace.clone(),
+        missing_classes: missing_classes(remote, cluster).await?,
         ..Probe::default()
     };
     // The groups are asked first: one that is not served answers like a broken proxy.

@@ -30,6 +30,7 @@ mod restored_objects;
 mod results;
 mod runtime_config;
 mod served;
+mod sites;
 mod statistics;
 mod storage;
 mod store;

@@ -92,6 +92,11 @@ fn verdict(objects: &HubObjects, instance: &DisasterInstance) -> Verdict {
                     Some(it) if it.reason == doubt::Kind::MissedSyncs.as_str() => {
                         Health::Warning.is("Syncs missed").by(it)
                     }
+                    _ if let Some(policy) =
+                        met(conditions, &[condition::RESTORE_POLICY_IRREVERSIBLE]) =>
+                    {
+                        Health::Warning.is("Cannot fail back").by(policy)
+                    }
                     Some(it) if it.status == "False" || is_doubt(&it.reason) => {
                         Health::Ok.is(state).because(it.message.clone())
                     }

@@ -68,7 +68,10 @@ impl Pass<'_> {
         if !rules.iter().any(is_trafficless) {
             let command = ["true".into()];
             rules.push(system::trafficless(
-                system::DEFAULT_IMAGE,
+                target
+                    .helper_image
+                    .as_deref()
+                    .unwrap_or(system::DEFAULT_IMAGE),
                 &command,
                 &BTreeMap::new(),
             ));

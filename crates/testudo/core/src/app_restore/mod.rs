@@ -32,6 +32,7 @@ pub mod queue;
 pub mod recreate;
 mod redirect;
 mod refusal;
+mod remapped;
 pub(crate) mod scan;
 pub mod skeleton;
 #[cfg(test)]
@@ -145,6 +146,8 @@ pub struct Target {
     pub labels_follow: bool,
     /// The StorageClasses. Read only before a restore of data.
     pub storage_classes: Vec<Value>,
+    /// The image that its Cluster names for our pods. Read only before a restore by hand.
+    pub helper_image: Option<String>,
     /// The nodes. Read only if there are [`placement::volumes_to_read`].
     pub nodes: Vec<Node>,
     /// Those of [`Plan::extensions`] that the API server does not serve, as `<plural>.<group>`.

@@ -129,6 +129,7 @@ impl Pass<'_> {
             return Err(fault);
         }
         self.create_namespaces(plan, target)?;
+        self.delete_remapped(plan, target)?;
         if self.mark_started(target) {
             self.poll_pods();
             return Ok(());

@@ -1342,3 +1342,33 @@ fn a_restore_stalls_ten_minutes_after_its_most_bytes_also_with_the_data_mover() 
         assert_eq!(ended, Some(22));
     }
 }
+
+#[test]
+fn only_an_own_pvc_without_a_volume_is_replaced_after_its_class_was_mapped() {
+    let is_deleted = |change: fn(&mut Value), volumes: &[Value]| {
+        let mut env = RestoreEnv::pending();
+        let class = crate::modifiers::system::patch("add", "/spec/storageClassName", "premium");
+        let rule = crate::modifiers::system::rule("persistentvolumeclaims", vec![class]);
+        env.0.restore.spec.resource_modifier_rules = vec![rule];
+        let mut live = standby();
+        live["metadata"]["annotations"] = json!({OWNER: "testudo/shop", ROLE: "standby"});
+        live["spec"] = json!({"storageClassName": "standard"});
+        live["status"] = json!({"phase": "Pending"});
+        change(&mut live);
+        env.target().claims = typed([live]);
+        env.target().volumes = typed(volumes);
+        matches!(&env.at(0)[..], [Step::DeleteOutdated { uid, .. }] if uid == "c1")
+    };
+    assert!(is_deleted(|_| {}, &[]));
+    assert!(!is_deleted(|_| {}, &[reserved("pv", "/dr", "shop")]));
+    let kept: [fn(&mut Value); 5] = [
+        |live| live["spec"]["storageClassName"] = json!("premium"),
+        |live| live["spec"]["volumeName"] = json!("pv"),
+        |live| live["metadata"]["annotations"] = json!({}),
+        |live| live["metadata"]["annotations"][OWNER] = json!("testudo/other"),
+        |live| live["metadata"]["annotations"][ROLE] = json!("primary"),
+    ];
+    for change in kept {
+        assert!(!is_deleted(change, &[]));
+    }
+}

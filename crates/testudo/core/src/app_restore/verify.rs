@@ -107,7 +107,7 @@ impl Pass<'_> {
         };
         let report = Report::parse(&ended.message, &mount).ok_or_else(|| {
             Unverified::Never(format!(
-                "container testudo-prune exited with code {} ({}) and no report; trafficlessConfig.image must contain the BusyBox tools",
+                "container testudo-prune exited with code {} ({}) and no report; the image (the Cluster's site.helperImage, or trafficlessConfig.image) must contain the BusyBox tools",
                 ended.exit_code,
                 ended.reason
             ))
@@ -226,7 +226,7 @@ fn of_container(
         None if name == prune::UNLINKER => match state.terminated.as_ref()?.exit_code {
             0 => return None,
             code => format!(
-                "has init container {name}, which exited with code {code}; trafficlessConfig.image must contain the BusyBox tools"
+                "has init container {name}, which exited with code {code}; the image (the Cluster's site.helperImage, or trafficlessConfig.image) must contain the BusyBox tools"
             ),
         },
         None => {

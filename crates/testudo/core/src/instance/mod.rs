@@ -23,6 +23,7 @@ mod syncs;
 mod unfenced;
 
 use crate::claim_marks::ClaimPatch;
+use crate::modifiers::{Direction, check_policy};
 use crate::sync::{downtime, last};
 use crate::{queue, readiness};
 use farshore_common::meta::{self, time};
@@ -162,11 +163,14 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let protected = state == FsmState::Protected;
     let mut report = readiness::Report::new(&mut status.conditions, metadata, now);
     report.set(condition::PROTECTED, protected, why, &message);
+    report.warn(condition::RESTORE_POLICY_IRREVERSIBLE, irreversible(seen));
+    let warnings = report.notes;
     let checked = recoverable::evaluate(seen, &mut status, now);
     repeat_syncs(seen, &mut status, now);
     conditions::observed(&mut status.conditions, metadata.generation);
     let mut notes = Vec::from_iter(checked);
     notes.extend(stopped);
+    notes.extend(warnings);
     if (Some(state), &reason) != (before.fsm_state, &before.reason) {
         notes.push(Note {
             warning: reason.is_some(),
@@ -202,6 +206,24 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         actions,
         notes,
     }
+}
+
+/// Why no sync could run after the next failover. The syncs themselves report a fault of the present direction.
+fn irreversible(seen: &Observed) -> Option<String> {
+    let (config, spec) = (&seen.config.as_ref()?.spec, &seen.instance.spec);
+    let primary = seen
+        .instance
+        .roles()
+        .map_or(&*config.source_cluster, |(primary, _)| primary);
+    let direction = Direction::in_config(config, primary).ok()?;
+    let policy = spec.restore_policy.as_ref();
+    check_policy(policy, direction, &spec.namespaces).ok()?;
+    let refusal = check_policy(policy, direction.reversed(), &spec.namespaces).err()?;
+    let (_, standby) = direction.clusters();
+    Some(format!(
+        "After a failover to {standby}, the application could not be protected again or fail back: {}.",
+        refusal.message
+    ))
 }
 
 /// Whether syncs are created although a site is lost: a recreated instance needs them, and roles, to restore a point.

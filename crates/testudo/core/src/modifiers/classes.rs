@@ -32,6 +32,29 @@ impl ClassKind {
             ),
         })
     }
+
+    /// The rule that replaces one class with another.
+    pub(crate) fn rule(self, from: &str, to: &str) -> ResourceModifierRule {
+        let (resource, path) = match self {
+            Self::Storage => ("persistentvolumeclaims", "/spec/storageClassName"),
+            Self::Ingress => ("ingresses.networking.k8s.io", "/spec/ingressClassName"),
+        };
+        rule_if(resource, from, patch("add", path, to))
+    }
+
+    /// What the policy makes of a class in this namespace, if it has a pair for it.
+    pub(crate) fn mapped<'a>(
+        self,
+        policy: &'a RestorePolicy,
+        direction: Direction,
+        namespace: &str,
+        class: &str,
+    ) -> Option<&'a str> {
+        let mut pairs = self.of(policy)?.0.mappings.iter();
+        let pair =
+            pairs.find(|pair| ends(pair, direction).0 == class && holds_in(pair, namespace))?;
+        Some(ends(pair, direction).1)
+    }
 }
 
 /// The class in the backup, and the one that it becomes.
@@ -43,8 +66,8 @@ fn ends<'a>(pair: &'a ClassPair, direction: Direction) -> (&'a str, &'a str) {
     }
 }
 
-fn holds_in(pair: &ClassPair, namespace: &String) -> bool {
-    pair.namespaces.is_empty() || pair.namespaces.contains(namespace)
+fn holds_in(pair: &ClassPair, namespace: &str) -> bool {
+    pair.namespaces.is_empty() || pair.namespaces.iter().any(|own| own == namespace)
 }
 
 pub(super) fn rules(
@@ -54,10 +77,6 @@ pub(super) fn rules(
 ) -> Result<Vec<ResourceModifierRule>, Refusal> {
     let Some((mapping, field)) = kind.of(policy) else {
         return Ok(Vec::new());
-    };
-    let (resource, path) = match kind {
-        ClassKind::Storage => ("persistentvolumeclaims", "/spec/storageClassName"),
-        ClassKind::Ingress => ("ingresses.networking.k8s.io", "/spec/ingressClassName"),
     };
     let mut rules = Vec::new();
     for (index, pair) in mapping.mappings.iter().enumerate() {
@@ -77,7 +96,7 @@ pub(super) fn rules(
                 ),
             );
         }
-        let mut rule = rule_if(resource, from, patch("add", path, to));
+        let mut rule = kind.rule(from, to);
         rule.conditions.namespaces = pair.namespaces.clone();
         rules.push(rule);
     }
@@ -98,11 +117,7 @@ pub fn check_classes(
     };
     if mapping.unmatched_policy == Some(UnmatchedPolicy::Fail) {
         for (namespace, class) in used {
-            if !mapping
-                .mappings
-                .iter()
-                .any(|p| ends(p, direction).0 == class && holds_in(p, namespace))
-            {
+            if kind.mapped(policy, direction, namespace, class).is_none() {
                 return refuse(
                     INVALID,
                     format!(

@@ -33,7 +33,7 @@ pub fn rewrites(
             return reject("has an unknown digestPolicy; use Preserve");
         }
         if action.apply_to.contains(&ApplyTo::DataSync) {
-            return reject("cannot apply to dataSync; set trafficlessConfig.image of the DataSync");
+            return reject("cannot apply to dataSync; set spec.site.helperImage of each Cluster");
         }
         if !direction.forward {
             std::mem::swap(&mut rewrite.source_prefix, &mut rewrite.target_prefix);
@@ -106,12 +106,12 @@ fn images(kind: Kind, workload: &Value) -> impl Iterator<Item = (String, &str)> 
         })
 }
 
-fn bare(prefix: &str) -> &str {
+pub(crate) fn bare(prefix: &str) -> &str {
     prefix.trim_end_matches('/')
 }
 
 /// The longest prefix decides. An image that already has a target's prefix stays as it is.
-fn rewritten(rewrites: &[ImagePrefixes], image: &str) -> Option<String> {
+pub(crate) fn rewritten(rewrites: &[ImagePrefixes], image: &str) -> Option<String> {
     let moved = rewrites
         .iter()
         .map(|r| (&r.source_prefix, &r.target_prefix));

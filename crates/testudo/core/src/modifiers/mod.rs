@@ -83,6 +83,24 @@ impl<'a> Direction<'a> {
         Self::of(&config.source_cluster, &config.target_cluster, from)
     }
 
+    /// The cluster of the backup, and that of the restore.
+    pub fn clusters(self) -> (&'a str, &'a str) {
+        if self.forward {
+            (self.source, self.target)
+        } else {
+            (self.target, self.source)
+        }
+    }
+
+    /// The way back.
+    #[must_use]
+    pub fn reversed(self) -> Self {
+        Self {
+            forward: !self.forward,
+            ..self
+        }
+    }
+
     fn suits(self, policy: Option<DirectionPolicy>) -> bool {
         match policy {
             Some(DirectionPolicy::ForwardOnly) => self.forward,
@@ -110,4 +128,16 @@ pub fn compile(
     }
     rules.extend(system);
     Ok(rules)
+}
+
+/// Refuses a policy with which no sync could run in this direction.
+pub fn check_policy(
+    policy: Option<&RestorePolicy>,
+    direction: Direction,
+    namespaces: &[String],
+) -> Result<(), Refusal> {
+    for restore in [ApplyTo::ResourceSync, ApplyTo::DataSync] {
+        compile(policy, restore, direction, namespaces, Vec::new())?;
+    }
+    Ok(())
 }

@@ -8,12 +8,11 @@ use farshore_testudo_api::operation::condition::SOURCE_FENCED;
 use farshore_testudo_api::operation::{
     DisasterOperation, OperationState, OperationType, StepName, reason,
 };
-use farshore_testudo_api::restore_policy::ApplyTo;
 
 use super::step::{Halt, Outcome, Step, UNREACHABLE_AFTER, fail, refuse, wait, wait_on};
 use super::{Observed, step_at_work};
 use crate::fence::skips_scale_down;
-use crate::modifiers::{Direction, Refusal, compile};
+use crate::modifiers::{Direction, Refusal, check_policy};
 use crate::readiness::cluster_ref;
 use crate::recoverable::{Report, STANDBY_INCOMPLETE, Severity};
 
@@ -277,9 +276,6 @@ impl Step<'_> {
         };
         let direction = Direction::in_config(config, self.source.cluster).map_err(invalid)?;
         let policy = spec.restore_policy.as_ref();
-        for restore in [ApplyTo::ResourceSync, ApplyTo::DataSync] {
-            compile(policy, restore, direction, &spec.namespaces, Vec::new()).map_err(invalid)?;
-        }
-        Ok(())
+        check_policy(policy, direction, &spec.namespaces).map_err(invalid)
     }
 }

@@ -495,6 +495,7 @@ impl<'a> Step<'a> {
             part: sync.part,
             instance,
             config: &self.config()?.spec,
+            sites: &self.seen.sites,
             point,
             trafficless: self.seen.syncs.trafficless.as_ref(),
             first: false,

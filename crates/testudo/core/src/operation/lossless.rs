@@ -144,7 +144,10 @@ impl<'a> Step<'a> {
     pub(super) fn planner(&self) -> Outcome<Planner<'a>> {
         Ok(Planner {
             instance: self.instance()?,
+            config: self.seen.config.as_ref(),
+            sites: &self.seen.sites,
             syncs: &self.seen.syncs,
+            cluster: self.source.cluster,
             operation: meta::uid(&self.seen.operation.metadata),
             is_restored: self.seen.lossless.wanted,
             mounts_unused: self.is(OperationType::Reprotect),
@@ -410,7 +413,7 @@ impl<'a> Step<'a> {
         );
         let advice = match found.is_some_and(cannot_pull) {
             true => {
-                "Set spec.trafficlessConfig.image of the DataSync to an image that both clusters can pull"
+                "Set spec.site.helperImage of the Cluster to an image that it can pull. If the DataSync has spec.trafficlessConfig.image, correct or remove that"
             }
             false => "",
         };

@@ -71,6 +71,7 @@ use super::recoverable::Report;
 use super::settings::Settings;
 use crate::claim_marks::ClaimPatch;
 use crate::kinds::Kind;
+use crate::sites::Sites;
 
 /// The steps of an operation, in order.
 pub fn plan(operation: OperationType) -> &'static [StepName] {
@@ -161,6 +162,7 @@ pub struct Observed {
     /// All operations on the instance.
     pub operations: Vec<DisasterOperation>,
     pub config: Option<DisasterConfig>,
+    pub sites: Sites,
     /// In a drill of a point, after [`Syncs::rewind`].
     pub syncs: Syncs,
     /// The replicas of the workloads in the last resource sync, by [`Workload::key`].

@@ -12,6 +12,7 @@ use farshore_common::projection::Claim;
 use farshore_common::storage::Quota;
 use farshore_common::users::UserRanges;
 use farshore_testudo_api::app_restore::{Volume, VolumeState};
+use farshore_testudo_api::config::DisasterConfig;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
@@ -22,6 +23,7 @@ use crate::app_restore::scan;
 use crate::application::excludes;
 use crate::instance::Syncs;
 use crate::instance::overlap::Contents;
+use crate::sites::Sites;
 use crate::sync::last;
 use crate::sync::source_pod::{self, EXCLUDED, claims_of, template};
 use crate::volumes::LAST_SYNC_POD;
@@ -54,7 +56,11 @@ pub struct Plan {
 #[derive(Clone, Copy)]
 pub struct Planner<'a> {
     pub instance: &'a DisasterInstance,
+    pub config: Option<&'a DisasterConfig>,
+    pub sites: &'a Sites,
     pub syncs: &'a Syncs,
+    /// Where the pods run.
+    pub cluster: &'a str,
     /// The UID of the operation.
     pub operation: &'a str,
     /// Whether the backup is restored on the standby. That of an undo point is not.
@@ -286,12 +292,18 @@ impl<'a> Planner<'a> {
                 None => !runs,
             });
         let prefix = if is_idle { last::IDLE } else { LAST_SYNC_POD };
+        let trafficless = self.sites.trafficless(
+            self.cluster,
+            self.syncs.trafficless.as_ref(),
+            self.config.map(|config| &config.spec),
+            self.instance.spec.restore_policy.as_ref(),
+        );
         let mut pod = source_pod::manifest(
             original,
             &taken,
             &format!("{prefix}{first}"),
             meta::name(&self.instance.metadata),
-            self.syncs.trafficless.as_ref(),
+            Some(&trafficless),
             &source.user_ranges,
         );
         pod["metadata"]["labels"][OPERATION] = self.operation.into();

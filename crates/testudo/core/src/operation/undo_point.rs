@@ -328,6 +328,7 @@ impl<'a> Step<'a> {
             part: Part::Data,
             instance: self.instance()?,
             config: &self.config()?.spec,
+            sites: &self.seen.sites,
             point: &run,
             trafficless: None,
             first: false,

@@ -301,7 +301,7 @@ impl Pass<'_> {
             &BTreeMap::from([(volume, name(claim))]),
             &format!("{}{second:x}-{}", last::IDLE_LIVE, name(claim)),
             &sync.instance,
-            sync.trafficless.as_ref(),
+            Some(&self.observed.source_pods(run)),
             &source.user_ranges,
         );
         source_pod::shrink(&mut pod);

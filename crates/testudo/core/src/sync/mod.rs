@@ -45,6 +45,8 @@ pub use start::Inventory;
 
 use super::readiness::{Fault, Report};
 use super::settings::Settings;
+use crate::modifiers::Direction;
+use crate::sites::{Mapping, Sites};
 
 /// A DataSync or a ResourceSync.
 #[derive(Clone, Debug)]
@@ -157,6 +159,8 @@ pub struct Observed {
     pub instance: Option<DisasterInstance>,
     /// The instance's DisasterConfig, if that exists.
     pub config: Option<DisasterConfigSpec>,
+    /// Read with the config.
+    pub sites: Sites,
     /// Its AppBackup, if that exists.
     pub backup: Option<AppBackup>,
     /// The AppRestore of the run in progress, if that exists.
@@ -193,6 +197,27 @@ impl Observed {
             .as_ref()
             .map(|c| (&*c.source_cluster, &*c.target_cluster));
         self.instance.as_ref()?.roles().or(fallback)
+    }
+
+    /// How classes are mapped from the source to the target.
+    pub fn mapping(&self) -> Option<Mapping<'_>> {
+        let (source, _) = self.direction()?;
+        Some(Mapping {
+            sites: &self.sites,
+            policy: self.instance.as_ref()?.spec.restore_policy.as_ref(),
+            direction: Direction::in_config(self.config.as_ref()?, source).ok()?,
+        })
+    }
+
+    /// The settings of the pods that a run creates on its source.
+    fn source_pods(&self, run: &Run) -> TrafficlessConfig {
+        let instance = self.instance.as_ref();
+        self.sites.trafficless(
+            &run.source_cluster,
+            self.sync.trafficless.as_ref(),
+            self.config.as_ref(),
+            instance.and_then(|instance| instance.spec.restore_policy.as_ref()),
+        )
     }
 
     /// Whether this value of `trigger.manual` asks for a last sync, which runs although the standby is locked.

@@ -7,7 +7,7 @@ use farshore_common::object::{
 };
 use farshore_common::projection::{Claim, Pod};
 use farshore_common::{LABEL_LIMIT, conditions, meta, words};
-use farshore_testudo_api::app_restore::reason::BUILD_RESTORE_SPEC_FAILED;
+use farshore_testudo_api::app_restore::reason::{BUILD_RESTORE_SPEC_FAILED, TARGET_PVC_NOT_READY};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, Volume};
 use farshore_testudo_api::config::DisasterConfigSpec;
 use farshore_testudo_api::instance::DisasterInstance;
@@ -24,6 +24,8 @@ use crate::app_restore::skeleton;
 use crate::location;
 use crate::modifiers::{ClassKind, Direction, check_classes};
 use crate::readiness::Fault;
+use crate::sites::Mapping;
+use crate::sites::missing::{self, MissingClass, Storage};
 use crate::volumes::entry;
 
 /// On a PVC that was deleted and created again: its content may replace the standby's.
@@ -42,8 +44,10 @@ pub struct Inventory {
     pub pods: Vec<Pod>,
     /// The workloads there, if the instance has a selector or a PVC is [`Self::gone`].
     pub workloads: Vec<Value>,
-    /// The target's classes for such objects, if the policy maps them.
+    /// The target's StorageClasses, or its IngressClasses if the policy maps them.
     pub classes: Vec<String>,
+    /// Read only if there are [`Self::missing_classes`].
+    pub storage: Storage,
     /// The version of Velero on the source.
     pub velero_version: Option<String>,
     /// Read only while the sync [has no backup](super::Observed::has_no_backup).
@@ -117,6 +121,15 @@ impl Inventory {
             .filter(|claim| label(claim, SNAPSHOT_OF).is_empty())
             .filter(|claim| selects(instance, claim) || is_mounted(claim))
             .collect()
+    }
+
+    /// The PVCs of a backup whose class the target lacks.
+    pub fn missing_classes<'a>(
+        &'a self,
+        instance: &DisasterInstance,
+        mapping: Mapping<'a>,
+    ) -> Vec<MissingClass<'a>> {
+        missing::classes(mapping, &self.selected(instance), &self.classes)
     }
 
     /// The classes that the instance's PVCs or Ingresses name, each with the object's namespace.
@@ -283,12 +296,28 @@ impl<'a> Pass<'a> {
             destination.check()?;
         }
         if let Some(policy) = &instance.spec.restore_policy {
-            let used = inventory.used_classes(instance);
+            let (sites, clusters) = (
+                &self.observed.sites,
+                (&*run.source_cluster, &*run.target_cluster),
+            );
+            let mut used = inventory.used_classes(instance);
+            used.retain(|(_, class)| sites.class(kind, clusters, class).is_none());
             Direction::in_config(config, &run.source_cluster)
                 .and_then(|direction| {
                     check_classes(policy, kind, direction, &used, &inventory.classes)
                 })
                 .map_err(|refusal| Fault::new(BUILD_RESTORE_SPEC_FAILED, refusal.to_string()))?;
+        }
+        if let Some(mapping) = self.observed.mapping() {
+            let mut needed = inventory.missing_classes(instance, mapping);
+            needed.retain(|class| inventory.storage.needs(class));
+            if !needed.is_empty() {
+                let why = format!(
+                    "{} Create the class there, or map it: in spec.site.storageClasses of both Clusters, or in the instance's restorePolicy.storageClassMapping.",
+                    missing::sentences(&run.target_cluster, &needed)
+                );
+                return Err(Fault::new(TARGET_PVC_NOT_READY, why));
+            }
         }
         Ok(true)
     }
@@ -354,6 +383,7 @@ impl<'a> Pass<'a> {
             part: sync.part,
             instance,
             config,
+            sites: &self.observed.sites,
             point: run,
             trafficless: sync.trafficless.as_ref(),
             // Not the state Initializing: the first failure ends that.

@@ -19,6 +19,7 @@ use crate::app_restore::{DATA, skeleton};
 use crate::modifiers::{self, Direction, system};
 use crate::served::Table;
 use crate::settings::Settings;
+use crate::sites::Sites;
 
 fn data_resources() -> Vec<String> {
     DATA.map(|kind| kind.plural.to_owned()).into()
@@ -119,6 +120,8 @@ pub struct Request<'a> {
     pub instance: &'a DisasterInstance,
     /// Its DisasterConfig.
     pub config: &'a DisasterConfigSpec,
+    /// What differs between the clusters.
+    pub sites: &'a Sites,
     /// The run whose backup is restored.
     pub point: &'a Run,
     /// Of the instance's DataSync.
@@ -148,6 +151,7 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
         part,
         instance,
         config,
+        sites,
         point,
         drill,
         ..
@@ -166,10 +170,16 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
     if part == Part::Data || drill.is_some() {
         template["preserveNodePorts"] = drill.is_none().into();
     }
+    let cluster = drill.map_or(&*point.target_cluster, |drill| drill.cluster);
+    let clusters = (point.source_cluster.as_str(), cluster);
+    let policy = drill
+        .and_then(|drill| drill.policy)
+        .or(instance.spec.restore_policy.as_ref());
     let (apply_to, system) = match part {
         Part::Data => {
             template["includedResources"] = json!(data_resources());
-            let (image, command) = trafficless(request.trafficless);
+            let helper = sites.trafficless(cluster, request.trafficless, Some(config), policy);
+            let (image, command) = trafficless(Some(&helper));
             let mut rules = vec![system::trafficless(image, &command, &BTreeMap::new())];
             // Velero matches the namespace in the backup, not the mapped one.
             let copies = mapping.values().filter(|to| !namespaces.contains(to));
@@ -191,9 +201,6 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
             (ApplyTo::ResourceSync, skeleton::rules())
         }
     };
-    let policy = drill
-        .and_then(|drill| drill.policy)
-        .or(instance.spec.restore_policy.as_ref());
     let apply_to = drill.map_or(apply_to, |_| ApplyTo::Drill);
     // A recovery point may return to the cluster on which it was taken, and needs the rules that lead there.
     let from = match &point.source_cluster {
@@ -209,7 +216,8 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
         modifiers::compile(policy, apply_to, direction, namespaces, system)
             .map_err(|refusal| refusal.to_string())
     };
-    let mut rules = compile(replaced.map(drill_rules).as_ref(), Vec::new())?;
+    let mut rules = sites.class_rules(clusters);
+    rules.extend(compile(replaced.map(drill_rules).as_ref(), Vec::new())?);
     rules.extend(compile(policy, system)?);
     let mut image_rewrites = Vec::new();
     if let Some(policy) = policy {
@@ -220,14 +228,15 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
                 .map_err(|refusal| refusal.to_string())?;
         }
     }
+    if part == Part::Resources {
+        sites.add_rewrites(clusters, &mut image_rewrites);
+    }
     if drill.is_some() {
         // Whatever the policy says. Velero would point the standby's ClusterRoleBindings, and its PVs, at the copy.
         template["includeClusterResources"] = false.into();
     }
     Ok(AppRestoreSpec {
-        cluster: drill
-            .map_or(&*point.target_cluster, |drill| drill.cluster)
-            .into(),
+        cluster: cluster.into(),
         backup_source: backup,
         source_cluster: Some(point.source_cluster.clone()),
         storage_repository: Some(point.storage_repository.clone()),

@@ -143,6 +143,10 @@ async fn target(
                 application::add_further(cx, cluster, restore, &plan.namespaces, &mut target)
                     .await?;
             }
+            if spec.standby.is_none() {
+                let sites = crate::sites::read(cx).await?;
+                target.helper_image = sites.helper_image(&spec.cluster).map(Into::into);
+            }
             if spec.standby == Some(Part::Data) {
                 *record = read_sync(&cx.unwatched(), restore).await?;
                 target.labels_follow = record.is_some();

@@ -61,7 +61,10 @@ pub(super) async fn observe(cx: &Context, seen: &Observed) -> Result<lossless::O
     }
     let planner = Planner {
         instance,
+        config: seen.config.as_ref(),
+        sites: &seen.sites,
         syncs: &seen.syncs,
+        cluster,
         operation: operation.metadata.uid.as_deref().unwrap_or_default(),
         is_restored: out.wanted,
         mounts_unused: is_reprotect,

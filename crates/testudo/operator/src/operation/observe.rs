@@ -17,7 +17,7 @@ use kube::ResourceExt;
 use super::{lossless, restore_hooks, undo_point};
 use crate::application::{self, Depth};
 use crate::restored_objects::read_record;
-use crate::{Context, Result, group, instance, instance_syncs, recoverable, served, sync};
+use crate::{Context, Result, group, instance, instance_syncs, recoverable, served, sites, sync};
 
 pub(super) async fn group(
     cx: &Context,
@@ -52,6 +52,7 @@ pub(super) async fn instance(cx: &Context, operation: &DisasterOperation) -> Res
         operation: operation.clone(),
         operations: Vec::new(),
         config: None,
+        sites: Default::default(),
         syncs: Syncs::of("", None, None),
         record: None,
         source: Seen::Unknown("not looked at".into()),
@@ -72,6 +73,7 @@ pub(super) async fn instance(cx: &Context, operation: &DisasterOperation) -> Res
     };
     seen.operations = instance::operations(cx, instance).await?;
     seen.config = cx.hub().get(&instance.spec.config).await?;
+    seen.sites = sites::read(cx).await?;
     seen.syncs = instance_syncs::read(cx, instance).await?;
     let starts_standby = [
         OperationType::Failover,

@@ -3,6 +3,7 @@
 use farshore_common::Problem;
 use farshore_common::object::name;
 use farshore_common::projection::{Claim, Pod};
+use farshore_common::storage::Volume;
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::app_restore::reason::{CLUSTER_UNREACHABLE, STORAGE_UNAVAILABLE};
 use farshore_testudo_api::instance::StandbyLock;
@@ -13,6 +14,8 @@ use farshore_testudo_api::{
 use farshore_testudo_core::app_restore::skeleton::WORKLOADS;
 use farshore_testudo_core::modifiers::ClassKind;
 use farshore_testudo_core::readiness::Fault;
+use farshore_testudo_core::sites::missing::Storage;
+use farshore_testudo_core::sites::{Mapping, Sites};
 use farshore_testudo_core::sync::first_backup::{Destination, PASSWORD_SECRET, Password};
 use farshore_testudo_core::sync::points::{Points, next_point};
 use farshore_testudo_core::sync::unchanged::Failover;
@@ -21,7 +24,7 @@ use farshore_testudo_core::{kinds, queue};
 use serde_json::Value;
 
 use super::snapshots;
-use crate::{Context, Result, Velero};
+use crate::{Context, Result, Velero, sites};
 
 pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
     let instance = cx.hub::<DisasterInstance>().get(&sync.instance).await?;
@@ -45,6 +48,7 @@ pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
         settings: cx.settings(),
         instance,
         config: None,
+        sites: Sites::default(),
         backup: None,
         restore: None,
         inventory: None,
@@ -78,6 +82,7 @@ pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
             .get(&instance.spec.config)
             .await?;
         observed.config = config.map(|config| config.spec);
+        observed.sites = sites::read(cx).await?;
     }
     let is_data = observed.sync.part == Part::Data;
     observed.from_snapshots = is_data && chosen.unwrap_or(observed.sync.status.from_snapshots);
@@ -99,7 +104,9 @@ pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
         observed.inventory = Some(match not_ready(cx, config.repository(), direction).await? {
             Some(fault) => Err(fault),
             None => {
-                let mut inventory = inventory(cx, &observed.sync, instance, direction).await;
+                let mapping = observed.mapping();
+                let mut inventory =
+                    inventory(cx, &observed.sync, instance, direction, mapping).await;
                 if let Ok(inventory) = &mut inventory
                     && observed.has_no_backup()
                 {
@@ -204,8 +211,10 @@ async fn inventory(
     cx: &Context,
     sync: &AnySync,
     instance: &DisasterInstance,
-    (source, target): (&str, &str),
+    direction: (&str, &str),
+    mapping: Option<Mapping<'_>>,
 ) -> Result<Inventory> {
+    let (source, target) = direction;
     let part = sync.part;
     let policy = instance.spec.restore_policy.as_ref();
     let (classes, kind) = match part {
@@ -249,9 +258,36 @@ async fn inventory(
             }
         }
     }
-    if mapped {
+    if mapped || !inventory.claims.is_empty() {
         let classes = cx.cluster(target).await.json(classes, "").list("").await?;
         inventory.classes = classes.iter().map(|class| name(class).into()).collect();
     }
+    if mapping.is_some_and(|mapping| !inventory.missing_classes(instance, mapping).is_empty()) {
+        inventory.storage = Box::pin(storage(cx, instance, direction)).await?;
+    }
     Ok(inventory)
+}
+
+async fn storage(
+    cx: &Context,
+    instance: &DisasterInstance,
+    (source, target): (&str, &str),
+) -> Result<Storage> {
+    let (source, target) = (cx.cluster(source).await, cx.cluster(target).await);
+    let classes = source.json(kinds::STORAGE_CLASS, "").list("").await?;
+    let mut storage = Storage {
+        source_classes: classes.iter().map(|class| name(class).into()).collect(),
+        target_volumes: target
+            .view::<Volume>(kinds::PERSISTENT_VOLUME, "")
+            .list("")
+            .await?,
+        ..Storage::default()
+    };
+    for namespace in &instance.spec.namespaces {
+        let pods = source.view::<Pod>(kinds::POD, namespace);
+        storage.pods.extend(pods.list("").await?);
+        let claims = target.view::<Claim>(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
+        storage.target_claims.extend(claims.list("").await?);
+    }
+    Ok(storage)
 }

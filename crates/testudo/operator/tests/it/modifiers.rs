@@ -87,6 +87,7 @@ impl Case {
             part,
             instance: &from_value(json!({"metadata": {}, "spec": self.instance})).unwrap(),
             config: &from_value(run.clone()).unwrap(),
+            sites: &Default::default(),
             point: &from_value(run).unwrap(),
             trafficless: None,
             first: !self.drill,

@@ -426,6 +426,7 @@ impl OperationEnv {
             instance: (!self.is_gone).then(|| self.instance.clone()),
             operations: self.operations.clone(),
             config: Some(self.config.clone()),
+            sites: Default::default(),
             syncs: self.syncs.clone(),
             record: self.record.clone(),
             source: look(source, &status.source_cluster),

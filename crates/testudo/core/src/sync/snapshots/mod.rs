@@ -173,6 +173,7 @@ impl Pass<'_> {
         let manifests = Manifests {
             sync: &self.observed.sync,
             run,
+            trafficless: self.observed.source_pods(run),
         };
         let cause = |kind: &str, it: &dyn Object, state: &str| {
             let object = ObjectRef::new(kind, namespace(it), name(it));

@@ -11,7 +11,7 @@ use farshore_common::users::UserRanges;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
 use farshore_testudo_api::snapshots::SNAPSHOT_OF;
-use farshore_testudo_api::sync::Run;
+use farshore_testudo_api::sync::{Run, TrafficlessConfig};
 use k8s_openapi::api::core::v1::NodeSelectorTerm;
 use serde_json::{Value, json};
 
@@ -35,6 +35,7 @@ pub(super) fn prefix(instance: &str) -> String {
 pub(super) struct Manifests<'a> {
     pub sync: &'a AnySync,
     pub run: &'a Run,
+    pub trafficless: TrafficlessConfig,
 }
 
 impl Manifests<'_> {
@@ -100,7 +101,7 @@ impl Manifests<'_> {
             "snapshot-"
         };
         let own = self.name(start, copied.values().next().copied().unwrap_or_default());
-        let (instance, config) = (&self.sync.instance, self.sync.trafficless.as_ref());
+        let (instance, config) = (&self.sync.instance, Some(&self.trafficless));
         let on_standby = source_pod::manifest(original, taken, &own, instance, config, ranges);
         let mut pod = source_pod::manifest(original, &mounted, &own, instance, config, ranges);
         source_pod::shrink(&mut pod);

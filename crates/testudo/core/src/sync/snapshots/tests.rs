@@ -69,6 +69,7 @@ fn one_pod_mounts_only_clones_on_the_source_and_only_the_applications_pvcs_on_th
     let manifests = Manifests {
         sync: &sync,
         run: &run,
+        trafficless: Default::default(),
     };
     let pod = manifests.pod(original, taken, &source.affinities(original, taken), &[]);
     let clone = prefix("shop") + "0-data";
