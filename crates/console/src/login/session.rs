@@ -83,7 +83,7 @@ impl Console {
         all.retain(|_, session| session.is_live());
         if all.len() >= LIMIT {
             return Err(ApiError::unavailable(format!(
-                "The console has reached its limit of {LIMIT} sessions. Use kubectl or pgctl, or restart its pod."
+                "The console has reached its limit of {LIMIT} sessions. Use kubectl dr, or restart its pod."
             )));
         }
         let session = Arc::new(Session {

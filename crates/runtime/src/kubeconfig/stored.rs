@@ -90,7 +90,7 @@ impl Stored {
         ];
         if let Some((field, _)) = programs.into_iter().find(|(_, is_set)| *is_set) {
             return Err(invalid(format_args!(
-                "uses {field}, and login plugins are never run for a stored kubeconfig. Store one with a ServiceAccount token; for a zone, `tsrctl zone-credential create` makes it"
+                "uses {field}, and login plugins are never run for a stored kubeconfig. Store one with a ServiceAccount token, as `kubectl dr install` does"
             )));
         }
         let files = [
@@ -137,14 +137,19 @@ mod tests {
                     SERVER,
                     "exec: {command: plugin}",
                     "exec",
-                    "tsrctl zone-credential create",
+                    "kubectl dr install",
                 ),
-                (SERVER, "<<: {exec: {command: plugin}}", "exec", "tsrctl"),
+                (
+                    SERVER,
+                    "<<: {exec: {command: plugin}}",
+                    "exec",
+                    "ServiceAccount",
+                ),
                 (
                     SERVER,
                     "auth-provider: {name: gcp, config: {cmd-path: plugin}}",
                     "auth-provider",
-                    "tsrctl",
+                    "ServiceAccount",
                 ),
                 (SERVER, "tokenFile: token.txt", "tokenFile", "`token`"),
                 (

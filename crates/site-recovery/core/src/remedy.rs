@@ -5,10 +5,10 @@ use farshore_common::{Cause, CauseKind, ObjectRef};
 const ZONE: &str = "ProtectionZone";
 
 /// The command that helps with this cause. If the kubeconfig is at fault, that is about its Secret, not the cluster.
-pub fn for_cluster(zone: &str, cluster: &str, cause: &Cause) -> String {
+pub fn for_cluster(cluster: &str, cause: &Cause) -> String {
     match (cause.kind, &cause.object) {
         (CauseKind::Kubeconfig, Some(secret)) => secret.describe_command(),
-        (CauseKind::Unauthorized, _) => renew_credential(zone, cluster),
+        (CauseKind::Unauthorized, _) => renew_credential(cluster),
         (CauseKind::Forbidden, _) if !is_about_claim(cause) => grant_access(cluster),
         _ => format!("kubectl --context {cluster} get --raw /readyz"),
     }
@@ -30,10 +30,8 @@ pub fn grant_access(cluster: &str) -> String {
 }
 
 /// The command that replaces a credential. It needs an administrator's context of that cluster.
-pub fn renew_credential(zone: &str, cluster: &str) -> String {
-    format!(
-        "tsrctl zone-credential rotate --zone {zone} --cluster {cluster} --source-context {cluster}"
-    )
+pub fn renew_credential(cluster: &str) -> String {
+    format!("kubectl dr renew site-recovery --site {cluster}")
 }
 
 #[cfg(test)]
@@ -42,7 +40,7 @@ mod tests {
 
     #[test]
     fn the_command_follows_the_kind_of_the_cause_and_not_its_text() {
-        let command = |cause: Cause| for_cluster("m", "east", &cause);
+        let command = |cause: Cause| for_cluster("east", &cause);
         let secret = ObjectRef::new("Secret", "dr-m", "east");
         assert_eq!(
             command(Cause::new(CauseKind::Kubeconfig, "invalid YAML").about(secret)),
@@ -50,7 +48,7 @@ mod tests {
         );
         assert!(
             command(Cause::new(CauseKind::Unauthorized, ""))
-                .contains("rotate --zone m --cluster east")
+                .contains("dr renew site-recovery --site east")
         );
         assert_eq!(
             command(Cause::new(

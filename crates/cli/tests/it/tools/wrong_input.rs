@@ -178,7 +178,7 @@ fn a_revoked_token_of_the_zone(t: &Terminal) {
     says(&t.does("pgctl status"), &["401", "explain pg/shop"]);
     says(
         &t.does("pgctl explain pg/shop"),
-        &["tsrctl zone-credential rotate"],
+        &["renew site-recovery --site west"],
     );
     let repair =
         "tsrctl zone-credential rotate --zone metro --cluster west --source-context west --grace 0";

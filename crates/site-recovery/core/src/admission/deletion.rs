@@ -86,8 +86,8 @@ fn keep_credential(
         return Ok(());
     }
     let message = format!(
-        "Secret {secret} is needed by zone {zone}, whose VMs cannot fail over without it. To uninstall, unprotect the VMs and delete the ProtectionZone first. To replace the token, rotate it. Run: tsrctl zone-credential rotate --zone {zone} --cluster {}",
-        cluster.name
+        "Secret {secret} is needed by zone {zone}, whose VMs cannot fail over without it. To uninstall, unprotect the VMs and delete the ProtectionZone first. To replace the token, renew it. Run: {}",
+        crate::remedy::renew_credential(&cluster.name)
     );
     Err(refuse(message, &format!("-n {home} secret {secret}")))
 }

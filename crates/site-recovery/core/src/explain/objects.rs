@@ -43,7 +43,7 @@ impl ZoneObjects {
     pub(super) fn fault(&self, cluster: &str, why: &Cause) -> Fault {
         match self.zones.first() {
             Some(zone) => access::unreadable(zone, cluster, why),
-            None => access::unreachable("ZONE", cluster, why),
+            None => access::unreachable(cluster, why),
         }
     }
 

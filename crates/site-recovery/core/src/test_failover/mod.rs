@@ -41,7 +41,7 @@ use std::time::Duration;
 use farshore_common::conditions::{self, whole_second};
 use farshore_common::{Cause, Note, Problem, Seen, meta};
 use farshore_site_recovery_api::conditions::test as condition;
-use farshore_site_recovery_api::meta::{ZONE_NAMESPACE_PREFIX, finalizers};
+use farshore_site_recovery_api::meta::finalizers;
 use farshore_site_recovery_api::test_failover::{TestFailoverStatus, TestPhase};
 use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
@@ -294,8 +294,7 @@ impl TestContext<'_> {
 
     /// The problem of a target that could not be read.
     fn unreachable(&self, fact: &str, why: &Cause) -> Problem {
-        let zone = self.hub_namespace().strip_prefix(ZONE_NAMESPACE_PREFIX);
-        crate::zone::access::unreachable(zone.unwrap_or("ZONE"), &self.target, why).problem(fact)
+        crate::zone::access::unreachable(&self.target, why).problem(fact)
     }
 }
 

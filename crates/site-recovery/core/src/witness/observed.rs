@@ -21,8 +21,6 @@ use k8s_openapi::api::core::v1::Node;
 pub struct Observed {
     /// The group's name.
     pub name: String,
-    /// The zone's name.
-    pub zone: String,
     /// The zone's namespace.
     pub namespace: String,
     /// The group. Its orders can outlast it.
@@ -159,7 +157,7 @@ impl Observed {
     /// If a site could not be read: this fact, with the cause and the command that helps.
     pub(super) fn unread(&self, cluster: &str, fact: String) -> Option<Problem> {
         let cause = self.sites.get(cluster)?.resources.unknown()?;
-        Some(Problem::new(fact, cause).run(remedy::for_cluster(&self.zone, cluster, cause)))
+        Some(Problem::new(fact, cause).run(remedy::for_cluster(cluster, cause)))
     }
 
     /// The cluster that runs the VMs, while a term is open.

@@ -25,14 +25,14 @@ fn failed_probe<'a>(zone: &'a ProtectionZone, cluster: &str) -> Option<&'a Condi
 
 /// How messages name the zone's credential for a cluster.
 pub fn credential(zone: &ProtectionZone, cluster: &str) -> Credential {
-    let (namespace, name) = meta::namespace_and_name(&zone.metadata);
+    let (namespace, _) = meta::namespace_and_name(&zone.metadata);
     let secret = zone
         .cluster(cluster)
         .map_or("", |it| &it.kubeconfig_secret_ref.name);
     Credential {
         site: cluster.into(),
         stored_in: format!("Secret {namespace}/{secret}"),
-        renew: remedy::renew_credential(name, cluster),
+        renew: remedy::renew_credential(cluster),
         grant: remedy::grant_access(cluster),
     }
 }
@@ -67,25 +67,20 @@ pub(crate) fn report_rejection(
 /// Why the hub cannot use a cluster, if the cause is its kubeconfig or its credential. Nothing suggests a lost site then.
 pub fn kubeconfig_fault(zone: &ProtectionZone, cluster: &str) -> Option<Fault> {
     let failed = failed_probe(zone, cluster)?;
-    let name = zone.metadata.name.as_deref().unwrap_or("ZONE");
     let rejected = |kind| {
         let cause = Cause::new(kind, &failed.message);
-        let command = remedy::for_cluster(name, cluster, &cause);
+        let command = remedy::for_cluster(cluster, &cause);
         Some(Fault::new(&failed.reason, cause, command))
     };
     match failed.reason.as_str() {
         AUTHENTICATION_FAILED => rejected(CauseKind::Unauthorized),
         INSUFFICIENT_PERMISSIONS => rejected(CauseKind::Forbidden),
-        CERTIFICATE_INVALID => Some(invalid_certificate(name, cluster, &failed.message)),
-        KUBECONFIG_INVALID | KUBECONFIG_SECRET_NOT_FOUND => {
-            let command =
-                format!("tsrctl zone-credential inspect --zone {name} --cluster {cluster}");
-            Some(Fault::new(
-                &failed.reason,
-                Cause::new(CauseKind::Kubeconfig, &failed.message),
-                command,
-            ))
-        }
+        CERTIFICATE_INVALID => Some(invalid_certificate(cluster, &failed.message)),
+        KUBECONFIG_INVALID | KUBECONFIG_SECRET_NOT_FOUND => Some(Fault::new(
+            &failed.reason,
+            Cause::new(CauseKind::Kubeconfig, &failed.message),
+            String::from("kubectl dr check"),
+        )),
         _ => None,
     }
 }
@@ -134,32 +129,26 @@ pub fn unreadable(zone: &ProtectionZone, cluster: &str, why: &Cause) -> Fault {
             .advise("When it is back, copy what you need from it, and then add it");
     }
     let certificate = kubeconfig_fault(zone, cluster).filter(Fault::is_certificate);
-    certificate.unwrap_or_else(|| {
-        unreachable(
-            zone.metadata.name.as_deref().unwrap_or("ZONE"),
-            cluster,
-            why,
-        )
-    })
+    certificate.unwrap_or_else(|| unreachable(cluster, why))
 }
 
-/// As [`unreadable`], where only the zone's name is known.
-pub fn unreachable(zone: &str, cluster: &str, why: &Cause) -> Fault {
+/// As [`unreadable`], where the zone is not known.
+pub fn unreachable(cluster: &str, why: &Cause) -> Fault {
     let mut cause = Cause::new(why.kind, words::unavailable(cluster, why));
     cause.object.clone_from(&why.object);
     Fault::new(
         CLUSTER_UNREACHABLE,
         cause,
-        remedy::for_cluster(zone, cluster, why),
+        remedy::for_cluster(cluster, why),
     )
 }
 
 /// The fault of a cluster whose TLS handshake fails.
-pub(super) fn invalid_certificate(zone: &str, cluster: &str, cause: &str) -> Fault {
+pub(super) fn invalid_certificate(cluster: &str, cause: &str) -> Fault {
     Fault::new(
         CERTIFICATE_INVALID,
         Cause::new(CauseKind::InvalidCertificate, cause),
-        remedy::renew_credential(zone, cluster),
+        remedy::renew_credential(cluster),
     )
     .advise(
         "If the cluster's CA has changed, store the new one as an administrator of that cluster",

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use super::access;
 use super::permissions::Permission;
 use super::{Claim, Fault};
-use farshore_site_recovery_api::meta::ZONE_NAMESPACE_PREFIX;
 
 /// What the API server of a cluster answered to a question.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -236,13 +235,8 @@ impl Prober<'_> {
 
     fn answer<'a, T>(&self, question: &str, answer: &'a Option<Answer<T>>) -> Result<&'a T, Fault> {
         let (cluster, secret) = (self.cluster, self.secret_ref());
-        let zone = self
-            .namespace
-            .strip_prefix(ZONE_NAMESPACE_PREFIX)
-            .unwrap_or("ZONE");
-        let unreachable = |why: String| {
-            access::unreachable(zone, cluster, &Cause::new(CauseKind::Unreachable, why))
-        };
+        let unreachable =
+            |why: String| access::unreachable(cluster, &Cause::new(CauseKind::Unreachable, why));
         Err(match answer {
             Some(Answer::Given(value)) => return Ok(value),
             Some(Answer::Unauthorized) => {
@@ -255,11 +249,10 @@ impl Prober<'_> {
                 Fault::new(
                     reasons::AUTHENTICATION_FAILED,
                     cause.about(secret),
-                    crate::remedy::renew_credential(zone, cluster),
+                    crate::remedy::renew_credential(cluster),
                 )
             }
             Some(Answer::Untrusted(why)) => access::invalid_certificate(
-                zone,
                 cluster,
                 &format!(
                     "cluster {cluster} responds, but the TLS certificate check with the kubeconfig in {secret} failed ({why})"

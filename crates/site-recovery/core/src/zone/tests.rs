@@ -553,7 +553,7 @@ fn the_fault_of_one_cluster_does_not_hide_that_of_the_other() {
         assert!(fault.is_some_and(|fault| fault.is_certificate()), "{west}");
         assert!(!access::accepts(&zone, "east", "7"), "{west}");
         let renewal =
-            access::kubeconfig_fault(&zone, "west").map(|it| it.command.contains("rotate"));
+            access::kubeconfig_fault(&zone, "west").map(|it| it.command.contains("dr renew"));
         assert_eq!(renewal, (west["version"] == "unauthorized").then_some(true));
         assert_eq!(access::accepts(&zone, "west", "7"), accepted, "{west}");
         assert_eq!(access::only_kubeconfigs_fail(&zone), none_lost, "{west}");

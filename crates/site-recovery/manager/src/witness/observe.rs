@@ -48,7 +48,6 @@ pub async fn observe(
     let lease = leases.get(&names::failover_lock(name)).await?;
     let mut seen = Observed {
         name: name.into(),
-        zone: hub.zone.clone(),
         namespace: hub.namespace.clone(),
         failovers: reads::failovers(hub, name, lease.as_ref()).await?,
         members: Vec::new(),

@@ -23,7 +23,7 @@ async fn refused(world: &World, reason: &str) -> String {
     );
     let told = world.event("dr-metro1", reason).await;
     let command = match reason {
-        "AuthenticationFailed" => " Run: tsrctl zone-credential rotate --zone metro1 ",
+        "AuthenticationFailed" => " Run: kubectl dr renew site-recovery --site ",
         _ => " Run: kubectl ",
     };
     assert!(told.contains(command), "{told}");

@@ -281,7 +281,7 @@ fn access_fault(zone: &ProtectionZone) -> Option<&'static str> {
     let mut conditions = zone.status.iter().flat_map(|status| &status.conditions);
     if conditions.any(|condition| condition.reason == AUTHENTICATION_FAILED) {
         return Some(
-            "A cluster rejects the zone's credential, so it is up and its VMs still run. Renew the credential first with `tsrctl zone-credential rotate`.",
+            "A cluster rejects the zone's credential, so it is up and its VMs still run. Renew the credential first with `kubectl dr renew`.",
         );
     }
     only_kubeconfigs_fail(zone).then_some(

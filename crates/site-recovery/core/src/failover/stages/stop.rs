@@ -5,7 +5,7 @@ use std::time::Duration;
 use farshore_common::conditions::Truth;
 use farshore_common::hold::{self, HELD, Hold};
 use farshore_common::words::{self};
-use farshore_common::{Cause, Problem, meta};
+use farshore_common::{Cause, Problem};
 use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::FailoverState as State;
@@ -157,7 +157,7 @@ fn without_the_source(stage: &Stage, journal: &mut Journal, why: &Cause) -> Next
     );
     problem
         .command
-        .get_or_insert_with(|| remedy::for_cluster(meta::name(&seen.zone.metadata), source, why));
+        .get_or_insert_with(|| remedy::for_cluster(source, why));
     let waited = stage.now.duration_since(stage.since).as_secs();
     let mut left = Duration::MAX;
     // The link of any member shows that an unreachable site is alive.

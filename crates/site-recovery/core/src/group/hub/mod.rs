@@ -328,12 +328,7 @@ impl<'a> Hub<'a> {
                     abandoned = Some(Note::warning("StandbyAbandoned", message));
                 }
                 Seen::Unknown(why) => {
-                    let zone = self
-                        .seen
-                        .zone
-                        .as_ref()
-                        .map_or("ZONE", |z| meta::name(&z.metadata));
-                    let problem = access::unreachable(zone, cluster, why).problem(DELETING);
+                    let problem = access::unreachable(cluster, why).problem(DELETING);
                     left.insert(0, problem.advise(message::if_destroyed(cluster)));
                 }
                 Seen::Absent => {}

@@ -325,7 +325,7 @@ pub(crate) fn phase(
             Some(_) => ctx
                 .unreachable(told.fact, cluster, why)
                 .advise("Replication does not depend on the hub"),
-            None => told.run(crate::remedy::for_cluster(ctx.zone_name, cluster, why)),
+            None => told.run(crate::remedy::for_cluster(cluster, why)),
         };
     } else if trouble.reason == condition::SPLIT_BRAIN_DETECTED {
         told = ctx.choose_data(told);

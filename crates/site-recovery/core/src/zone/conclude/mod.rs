@@ -271,7 +271,7 @@ impl<'a> Writer<'a> {
             ));
         }
         Fault { command, ..fault }.advise(format!(
-            "That is this zone on another hub, or in an earlier namespace. If that hub is lost, `kubectl dr recover --from SITE` restores its objects here and takes the clusters over. A hand-over stops that hub from managing the clusters, and needs both to be usable unless you add --without CLUSTER for a site that is lost. To confirm it without pgctl, annotate this zone with {TAKE_OVER}={needed}"
+            "That is this zone on another hub, or in an earlier namespace. If that hub is lost, `kubectl dr recover --from SITE` restores its objects here and takes the clusters over. A hand-over stops that hub from managing the clusters, and needs both to be usable unless you add --without CLUSTER for a site that is lost. To confirm it by hand, annotate this zone with {TAKE_OVER}={needed}"
         ))
     }
 

@@ -60,7 +60,7 @@ fn only_a_credential_that_protected_vms_need_stays() {
     let judge = |name, zone, requests| deletion::credential(&named(name), &zone, &requests);
     let (used, two) = (|| Seen::Present(zone()), || Seen::Present(2));
     let refused = judge("west", used(), two());
-    assert!(said(&refused).ends_with("rotate --zone metro1 --cluster west"));
+    assert!(said(&refused).ends_with("dr renew site-recovery --site west"));
     assert!(refused.warnings[0].contains("annotate -n dr-metro1 secret west "));
     assert!(could_not_read(
         &judge("west", unknown(), two()),

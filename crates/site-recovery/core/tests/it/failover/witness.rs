@@ -73,7 +73,6 @@ fn without_east(objects: &Value) -> Observed {
     };
     Observed {
         name: "shop".into(),
-        zone: "m".into(),
         namespace: "dr-m".into(),
         group: Some(from_value(objects["group"].clone()).unwrap()),
         members: from_value(objects["members"].clone()).unwrap(),
