@@ -135,6 +135,17 @@ string_enum! {
     }
 }
 
+impl ProtectionPhase {
+    /// As the tools show it.
+    pub fn title(self) -> &'static str {
+        match self {
+            Self::CreatingDRBD => "Setting up replication",
+            Self::FailingOver => "Failing over",
+            other => other.as_str(),
+        }
+    }
+}
+
 /// What the protection reconciler observed.
 #[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

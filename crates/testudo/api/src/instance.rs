@@ -151,6 +151,22 @@ string_enum! {
     }
 }
 
+impl FsmState {
+    /// As messages have it after "is".
+    pub fn phrase(self) -> &'static str {
+        match self {
+            Self::Pending | Self::Initializing => "waiting for its first sync",
+            Self::Protected => "protected",
+            Self::Paused => "paused",
+            Self::FailingOver => "failing over",
+            Self::Active => "without a standby",
+            Self::FailingBack => "failing back",
+            Self::ConfigError => "misconfigured",
+            Self::Failed => "in a failed state",
+        }
+    }
+}
+
 string_enum! {
     /// Why syncs may not write to the secondary cluster. `Failover` and `Undo`: that operation may have started the application
     /// there. `FormerPrimary`: the cluster holds the data from before a failover, which an undo returns to.

@@ -59,7 +59,7 @@ pub fn assess(instance: &DisasterInstance, asked: Request, unusable: &[Unusable]
     };
     if !queue::allows(&status, what) {
         let (state, why) = (
-            instance.state(),
+            instance.state().phrase(),
             status.message.as_deref().unwrap_or_default(),
         );
         out.add(

@@ -344,7 +344,7 @@ impl<'a> ZoneView<'a> {
             }
             (Protected, Some(why)) => Health::Warning.is("Standby not ready").by(why),
             (Degraded | Failed, why) => Health::Warning.is(phase).by_any(why),
-            (_, why) => Health::Busy.is(phase).by_any(why),
+            (_, why) => Health::Busy.is(phase.title()).by_any(why),
         };
         let removal = unmet(conditions, &[UNPROTECTED])
             .map(|waits| Health::Warning.is("Removal pending").by(waits));

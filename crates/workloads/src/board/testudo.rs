@@ -113,6 +113,8 @@ fn verdict(objects: &HubObjects, instance: &DisasterInstance) -> Verdict {
     let state = match state {
         FsmState::Active => NOT_PROTECTED,
         FsmState::ConfigError => "Cannot sync",
+        FsmState::FailingOver => "Failing over",
+        FsmState::FailingBack => "Failing back",
         other => other.as_str(),
     };
     health

@@ -51,7 +51,7 @@ fn a_drill_that_the_operator_would_fail_is_refused_at_its_namespace() {
         ..Test::default()
     });
     let paused = proposed(&[instance("shop", "Paused")], &asked);
-    assert!(paused.blockers[0].message.contains("is Paused"));
+    assert!(paused.blockers[0].message.contains("is paused"));
 }
 
 #[test]

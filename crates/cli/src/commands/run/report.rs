@@ -147,6 +147,15 @@ pub fn steps(preview: &Preview) -> String {
     format!("Steps: {}.", names.join(", "))
 }
 
+/// The run's outcome. Its phase follows if that reads differently, because scripts look for it.
+fn state(run: &RecoveryRun) -> String {
+    let state = run.outcome().state;
+    match run.phase() {
+        Some(phase) if phase.as_str() != state => format!("{state} (phase {phase})"),
+        _ => state.into(),
+    }
+}
+
 /// `is_brief` is for a user who has followed it: the result, without the times of its steps.
 pub fn run(run: &RecoveryRun, is_brief: bool) -> String {
     let (spec, status) = (&run.spec, run.status.clone().unwrap_or_default());
@@ -155,7 +164,7 @@ pub fn run(run: &RecoveryRun, is_brief: bool) -> String {
     };
     let user = spec.requested_by.as_ref().map(|user| &user.username);
     let mut lines = vec![
-        format!("Run {}: {}", meta::path(&run.metadata), cell(status.phase)),
+        format!("Run {}: {}", meta::path(&run.metadata), state(run)),
         format!(
             "{} run of plan {} to {}, by {}",
             spec.mode,
@@ -243,6 +252,21 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_run_is_reported_by_its_outcome() {
+        for (phase, expected) in [
+            ("Completed", "Completed"),
+            (
+                "WaitingForApproval",
+                "Waiting for approval (phase WaitingForApproval)",
+            ),
+        ] {
+            let spec = json!({ "planRef": { "name": "shop" }, "mode": "Planned" });
+            let run = json!({ "metadata": {}, "spec": spec, "status": { "phase": phase } });
+            assert_eq!(state(&serde_json::from_value(run).unwrap()), expected);
+        }
+    }
 
     #[test]
     fn a_workload_has_its_namespace_only_if_another_has_its_name() {

@@ -177,7 +177,8 @@ pub fn state_error(instance: &DisasterInstance, drill: &DrillConfig) -> Option<S
         return None;
     }
     Some(format!(
-        "DisasterInstance {name} is {state}. Wait until it is Protected."
+        "DisasterInstance {name} is {}. Wait until it is protected.",
+        state.phrase()
     ))
 }
 

@@ -148,7 +148,7 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
         let Some((primary, secondary)) = instance.roles().filter(|_| is_allowed) else {
             let message = format!(
                 "Cannot {kind}: DisasterInstance {name} is {}. {}",
-                instance.state(),
+                instance.state().phrase(),
                 status.message.unwrap_or_default()
             );
             return out.fail(reason::INVALID_STATE, message, now);
@@ -339,6 +339,7 @@ fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
         now,
         out,
     };
+    let title = name.title();
     let (state, message) = match step.run(name) {
         Ok(found) => (StepState::Completed, found),
         Err(Halt::Skip(why)) => (StepState::Skipped, why),
@@ -351,17 +352,17 @@ fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
         Err(Halt::Wait(..) | Halt::Blocked(..)) if let Some(lost) = step.forced_past(name) => {
             let seconds = UNREACHABLE_AFTER.as_secs();
             out.status.message = Some(format!(
-                "{name}: continuing without {lost} once it has been unreachable for {seconds} s."
+                "{title}: continuing without {lost} once it has been unreachable for {seconds} s."
             ));
             return;
         }
         Err(Halt::Wait(cause, _)) if age < SLOW || !copied.is_empty() => {
-            out.status.message = Some(format!("{name}: {cause}{copied}."));
+            out.status.message = Some(format!("{title}: {cause}{copied}."));
             return;
         }
         Err(Halt::Wait(cause, command) | Halt::Blocked(cause, command)) => {
-            let problem = Problem::new(format!("{name} is waiting"), cause)
-                .advise(format!("The step times out after {limit}"));
+            let problem =
+                Problem::new(title, cause).advise(format!("The step times out after {limit}"));
             out.status.message = Some(problem.run(command).into());
             return;
         }
@@ -475,7 +476,7 @@ fn step_failed(
     now: Timestamp,
 ) {
     out.actions.clear();
-    let message = format!("{step} failed. {why}");
+    let message = format!("Failed while {}. {why}", step.title().to_lowercase());
     let policy = seen.operation.spec.retry_policy.clone().unwrap_or_default();
     let retries = out.status.retry_count.unwrap_or(0);
     if retries < policy.max_retries.unwrap_or(0) {
@@ -605,7 +606,7 @@ impl Decision {
             step.start_time = Some(time(now));
             step.name
         });
-        self.status.message = next.map(|step| format!("Starting {step}."));
+        self.status.message = next.map(|step| format!("{}.", step.title()));
         if self.status.auto_cancel_triggered {
             self.status.auto_cancel_current_step = next;
         } else {
