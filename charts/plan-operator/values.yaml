@@ -7,7 +7,7 @@ image:
 imagePullSecrets: []
 # Only the leader is active. Other replicas wait for its Lease.
 replicas: 1
-# The pods of probes. The image needs BusyBox. On OpenShift, set runAsUser to "".
+# The pods of probes. The image needs BusyBox. A namespace whose user range lacks runAsUser gets the first user of that range.
 probe:
   image: docker.io/library/busybox:1.36
   runAsUser: "65534"
