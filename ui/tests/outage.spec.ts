@@ -88,6 +88,8 @@ test("the first screen counts what is verified, and what is not protected", asyn
   // It still cannot fail over.
   await expect(page.getByRole("row").filter({ hasText: "No group" })).toBeVisible();
   await expect(tile(page, "2 Not protected")).toBeVisible();
+  await go(page, "Reports");
+  await expect(page.locator(".tile", { hasText: "Not protected" })).toHaveText("2 Not protected");
 });
 
 test("the badge of a test names what has changed since, until that is undone", async ({ page }) => {

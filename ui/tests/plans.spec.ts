@@ -191,6 +191,8 @@ test("after the loss of a site, the role for the night runs the plan, and finish
   page,
 }) => {
   await openPlan(page);
+  // The name still has west's first address. With another one, only a run that reaches its last step sets it.
+  await patchPlan("replace", "/spec/steps/6/dns/targets/west", ["198.51.100.2"]);
   // The aborted failback has left the Testudo instance without a standby.
   await lab.run(
     apply({
@@ -240,7 +242,7 @@ test("after the loss of a site, the role for the night runs the plan, and finish
   await confirm(page, "Fail over", "shop");
   await steer(page, "Approve");
   await expect(state(page)).toHaveText("Completed");
-  await expect(step(page, "dns/traffic")).toContainText("shop.example.com points at west");
+  await expect(step(page, "dns/traffic")).toContainText(/Completed.*points at west: 198\.51\.100\.2/);
   expect(await vmRunsOn("west")).toBe(true);
 });
 

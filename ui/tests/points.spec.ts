@@ -172,11 +172,12 @@ test("a copy of a VM needs no typed name", async ({ page }) => {
   await open(page, "database");
   await point(page).getByRole("button", { name: "Restore" }).click();
   await page.getByLabel("VM", { exact: true }).selectOption("database/db01");
-  // The hub would refuse the last one with a copy.
   for (const option of ["Unplanned", "Force", "Skip the undo point"])
     await page.getByLabel(option, { exact: true }).check();
   await page.getByLabel("As a copy").check();
+  const sent = page.waitForRequest(/\/restore$/);
   await confirm(page, "Create the copy");
+  expect((await sent).postDataJSON()).toMatchObject({ unplanned: false, force: false, skipUndoPoint: false });
   await expect(state(page)).toHaveText("Completed");
   // The copy is on its point's site. After the restore, the new standby may have taken a point already.
   const deleted = await lab.run(

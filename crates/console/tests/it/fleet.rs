@@ -177,4 +177,15 @@ async fn the_overview_and_the_report_have_the_same_unprotected_vms() {
     let report = setting.get(&root, "/api/v1/report?format=json").await.json;
     assert_eq!(listed["vms"].as_array().unwrap().len(), 200);
     assert_eq!(report["summary"]["unprotectedVms"], 200);
+
+    // A viewer cannot read the sites, and must not take that for none.
+    let viewer = setting.user("vera", "farshore-console-viewer").await;
+    let listed = setting.get(&viewer, "/api/v1/unprotected").await.json;
+    let report = setting
+        .get(&viewer, "/api/v1/report?format=json")
+        .await
+        .json;
+    for unknown in [&listed["unknown"], &report["unreadClusters"]] {
+        assert!(!unknown.as_array().unwrap().is_empty());
+    }
 }

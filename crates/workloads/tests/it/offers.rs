@@ -9,8 +9,10 @@ use farshore_workloads::offers::{Offer, Offers};
 use serde_json::{Value, json};
 
 use crate::board::{add, board, condition, zone};
+use crate::{healthy, points};
 
 const GROUP: &str = "protectiongroups/dr-m/shop";
+const METRO_GROUP: &str = "protectiongroups/dr-metro/shop";
 const INSTANCE: &str = "disasterinstances/t/wiki";
 const APPLICATION: &str = "drplacementcontrols/a/pay";
 const PLAN: &str = "recoveryplans/p/night";
@@ -63,6 +65,54 @@ fn every_engine_offers_an_unplanned_failover_as_soon_as_one_has_noticed_the_loss
             assert_eq!(offer.unavailable.as_deref(), obstacle, "{id}");
         }
     }
+}
+
+fn offered(manifests: &[Value]) -> Offers {
+    points::decide(manifests, |cx| Offers::new(cx.objects, cx.board))
+}
+
+fn first_of(offers: &Offers, id: &str) -> Offer {
+    let row = offers.offers.iter().find(|row| row.id == id).unwrap();
+    row.offers[0].clone()
+}
+
+#[test]
+fn a_vm_fails_over_alone_unless_it_is_all_of_its_group() {
+    for (members, label, alone) in [
+        (1, "Fail over", vec![]),
+        (2, "Fail over alone", vec!["shop/vm-0"]),
+    ] {
+        let offers = offered(&healthy::group("shop", members));
+        let offer = first_of(&offers, "protectionrequests/dr-metro/vm-0");
+        let Action::Failover { id, to, vms, .. } = offer.action else {
+            panic!("{offer:?}");
+        };
+        assert_eq!((&*id, to.as_deref()), (METRO_GROUP, Some("west")));
+        assert_eq!(offer.label, label);
+        assert_eq!(vms, alone);
+    }
+}
+
+/// A group of one VM after the loss of east, during a resync.
+fn half_copied() -> Vec<Value> {
+    let mut all = healthy::group("shop", 1);
+    all[0]["status"]["clusters"][0]["reachable"] = json!(false);
+    all[3]["status"]["volumes"][0]["diskState"]["target"] = json!("Inconsistent");
+    all
+}
+
+#[test]
+fn a_group_whose_replica_is_half_copied_is_restored_first() {
+    let mut all = half_copied();
+    let point =
+        json!({"name": "before", "time": healthy::TIME, "reason": "BeforeResync", "site": "west"});
+    all[1]["status"]["recoveryPoints"] = json!([point]);
+    let offer = first_of(&offered(&all), METRO_GROUP);
+    assert_eq!(offer.label, "Restore");
+    assert!(
+        matches!(&offer.action, Action::Restore { point, unplanned: true, vms, .. } if point == "before" && *vms == ["shop/vm-0"]),
+        "{offer:?}"
+    );
 }
 
 #[test]
