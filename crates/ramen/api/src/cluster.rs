@@ -1,5 +1,7 @@
 //! A workload cluster: DRCluster on the hub, DRClusterConfig and MaintenanceMode on the cluster itself.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -44,6 +46,19 @@ pub struct DRClusterSpec {
     /// The S3 profile of this site, or NoS3.
     #[x_kube(validation = ("self == oldSelf", "s3ProfileName is immutable"))]
     pub s3_profile_name: String,
+    /// How VolSync runs on this site.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vol_sync: Option<SiteVolSync>,
+}
+
+/// The settings of VolSync that differ between sites.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SiteVolSync {
+    /// Annotations of the load balancers that receive data on this site, such as those that make them internal. They replace
+    /// VolSync's own.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub service_annotations: BTreeMap<String, String>,
 }
 
 string_enum! {

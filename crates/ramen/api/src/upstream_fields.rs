@@ -89,6 +89,11 @@ pub(crate) fn vol_sync(_: &mut SchemaGenerator) -> Schema {
         "moverConfig": list("For the pods that copy a PVC: pvcNamespace, pvcName, moverSecurityContext and moverServiceAccount."),
         "rdSpec": list("Set by the hub on a secondary VRG: the PVCs to receive."),
         "rsSpec": list("Set by the hub on a primary VRG: where to send each PVC."),
+        "serviceAnnotations": {
+            "type": "object",
+            "additionalProperties": {"type": "string"},
+            "description": "Set by the hub on a VRG, from spec.volSync.serviceAnnotations of the site's DRCluster.",
+        },
     }))
 }
 

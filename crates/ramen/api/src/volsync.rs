@@ -37,6 +37,9 @@ pub struct VolSyncSpec {
     /// Settings for the pods that copy a PVC.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub mover_config: Vec<MoverConfig>,
+    /// The annotations of this site's load balancers, from its DRCluster.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub service_annotations: BTreeMap<String, String>,
 }
 
 impl VolSyncSpec {

@@ -84,6 +84,18 @@ pub(super) fn spec(o: &Observed, site: &Site, want: &DesiredState) -> Opaque {
         let own =
             VolSyncSpec::read(o.drpc.spec.vol_sync_spec.as_ref()).unwrap_or_else(|_| sent.clone());
         (spec.disabled, spec.mover_config) = (own.disabled, own.mover_config);
+        // Without them a new load balancer may be public, so they stay while the DRCluster is gone.
+        spec.service_annotations = match &site.cluster {
+            Some(cluster) => {
+                cluster
+                    .spec
+                    .vol_sync
+                    .clone()
+                    .unwrap_or_default()
+                    .service_annotations
+            }
+            None => sent.service_annotations,
+        };
         let other = o.pair(&site.name).map(|(_, other)| other);
         if site.name == want.primary {
             let reported = other.and_then(|standby| addresses(standby, want));

@@ -200,3 +200,15 @@ fn a_replica_outlasts_its_pvc_until_the_primary_releases_it_or_a_consent_names_i
         assert_eq!(received(&mut env), json!(successor));
     }
 }
+
+#[test]
+fn each_site_gets_the_service_annotations_of_its_own_cluster() {
+    let mut env = replicating(None);
+    let internal = json!({"lb.example/internal": "true"});
+    let cluster = env.site("west").cluster.as_mut().unwrap();
+    cluster.spec.vol_sync = Some(of(json!({"serviceAnnotations": internal})));
+    env.run();
+    let annotations = ["east", "west"]
+        .map(|site| sent(&mut env, site)["spec"]["volSync"]["serviceAnnotations"].clone());
+    assert_eq!(annotations, [Value::Null, internal]);
+}

@@ -664,3 +664,28 @@ fn a_former_primary_awaits_no_sync_of_a_removed_pvc_once_its_own_data_is_saved()
         assert_eq!(written(&decision, SNAPSHOT).is_none(), is_saved);
     }
 }
+
+#[test]
+fn a_destination_has_exactly_the_service_annotations_of_its_site() {
+    let mut o = standby();
+    let mut destination = written(&decide(&o, now()), REPLICATION_DESTINATION)
+        .unwrap()
+        .clone();
+    assert_eq!(
+        destination["spec"]["rsyncTLS"].get("serviceAnnotations"),
+        None
+    );
+    for spec in o.volsync.spec.iter_mut() {
+        spec.service_annotations = [("internal".into(), "true".into())].into();
+    }
+    let annotations = |o: &Observed| {
+        written(&decide(o, now()), REPLICATION_DESTINATION).unwrap()["spec"]["rsyncTLS"]["serviceAnnotations"].clone()
+    };
+    assert_eq!(annotations(&o), json!({"internal": "true"}));
+    destination["spec"]["rsyncTLS"]["serviceAnnotations"] = json!({"earlier": "true"});
+    o.volsync.destinations = vec![typed(destination)];
+    assert_eq!(
+        annotations(&o),
+        json!({"internal": "true", "earlier": null})
+    );
+}

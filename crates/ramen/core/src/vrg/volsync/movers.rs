@@ -118,8 +118,14 @@ pub(super) fn ensure_destination(
     } else {
         "LoadBalancer"
     };
-    let spec =
+    let mut spec =
         json!({"rsyncTLS": {"destinationPVC": replica_name(&parts.pvc), "serviceType": type_}});
+    let settings = pass.o.volsync.spec.iter();
+    let annotations = settings
+        .map(|spec| &spec.service_annotations)
+        .find(|all| !all.is_empty());
+    // Null gives VolSync's defaults back.
+    spec["rsyncTLS"]["serviceAnnotations"] = json!(annotations);
     ensure(pass, parts, side, class, spec);
     let destination = parts.destination.filter(|it| !is_deleted(*it))?;
     if let Some(why) = destination.error() {
@@ -182,8 +188,11 @@ fn ensure(pass: &mut Pass, parts: &Parts, side: Side, class: &str, mut spec: Val
         Some(found) if is_deleted(found) => return,
         Some(found) => found,
     };
-    let context = &mut spec["rsyncTLS"]["moverSecurityContext"];
-    remove_others(context, &found.spec["rsyncTLS"]["moverSecurityContext"]);
+    for field in ["moverSecurityContext", "serviceAnnotations"] {
+        if let Some(wanted) = spec["rsyncTLS"].get_mut(field) {
+            remove_others(wanted, &found.spec["rsyncTLS"][field]);
+        }
+    }
     let content = json!({"stringData": {"psk.txt": key.for_pvc(&(pvc.path() + key_suffix))}});
     let mut dependents = vec![(SECRET, secret, content)];
     if side == Side::Destination && uses_submariner(o) {
