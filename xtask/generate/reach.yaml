@@ -40,6 +40,7 @@ charts:
         - {field: "spec.clusters[].kubeconfigSecretRef.name", needs: [getSecret]}
         # It runs privileged on the sites' nodes, as a holder of the kubeconfigs could.
         - {field: spec.moduleLoader, needs: [getSecrets]}
+        - {field: "spec.clusters[].imageRegistry", needs: [getSecrets]}
       exempt:
         spec.clusters[].name: It names the site within the zone.
         spec.clusters[].kubeconfigSecretRef.key: A key of the checked Secret.

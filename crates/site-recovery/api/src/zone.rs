@@ -105,6 +105,14 @@ pub struct ZoneCluster {
     /// The network for replication. Without it, nodes replicate over their InternalIP.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication_network: Option<ReplicationNetwork>,
+    /// The registry from which this cluster pulls Farshore's images, such as `registry.west.example/farshore`. Default: the
+    /// controller's value `image.registry`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 253),
+        regex(pattern = r"^[a-zA-Z0-9][-a-zA-Z0-9._:]*(/[-a-z0-9._]+)*$")
+    )]
+    pub image_registry: Option<String>,
 }
 
 /// A key of a Secret in the same namespace.

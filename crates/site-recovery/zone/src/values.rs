@@ -71,14 +71,16 @@ impl StackValues {
         self.layered(defaults, &self.manager, own)
     }
 
-    /// As [`Self::of_manager`], of the workload chart.
-    pub fn of_workload(&self, own: &Value) -> Value {
-        let images = json!({
-            "image": self.image(images::WORKLOAD_MANAGER),
-            "agent": { "image": self.image(images::DRBD_NODE_AGENT) },
-            "anchor": { "image": self.image(images::ANCHOR) },
-        });
-        self.layered(images, &self.workload, own)
+    /// As [`Self::of_manager`], of the workload chart. `registry` is the cluster's own, if it has one.
+    pub fn of_workload(&self, own: &Value, registry: Option<&str>) -> Value {
+        let images = workload_images(|default| self.image(default));
+        let values = self.layered(images, &self.workload, own);
+        let Some(registry) = registry else {
+            return values;
+        };
+        let moved =
+            workload_images(|default| json!({ "repository": repository(registry, default) }));
+        merged(&values, &moved)
     }
 
     fn layered(&self, mut images: Value, given: &Map<String, Value>, own: &Value) -> Value {
@@ -87,9 +89,38 @@ impl StackValues {
     }
 
     fn image(&self, default: &str) -> Value {
-        let name = default.rsplit('/').next().unwrap_or(default);
         self.image.as_ref().map_or(json!({}), |all| {
-            json!({ "repository": format!("{}/{name}", all.registry), "tag": all.tag, "pullPolicy": all.pull_policy })
+            json!({ "repository": repository(&all.registry, default), "tag": all.tag, "pullPolicy": all.pull_policy })
         })
+    }
+}
+
+fn workload_images(image: impl Fn(&str) -> Value) -> Value {
+    json!({
+        "image": image(images::WORKLOAD_MANAGER),
+        "agent": { "image": image(images::DRBD_NODE_AGENT) },
+        "anchor": { "image": image(images::ANCHOR) },
+    })
+}
+
+fn repository(registry: &str, default: &str) -> String {
+    let name = default.rsplit('/').next().unwrap_or(default);
+    format!("{registry}/{name}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_registry_of_a_cluster_replaces_the_controllers_and_keeps_the_tag() {
+        let image = json!({"registry": "hub.example", "tag": "1", "pullPolicy": "Always"});
+        let given: StackValues = serde_json::from_value(json!({"image": image})).unwrap();
+        let shared = given.of_workload(&json!({}), None).to_string();
+        let own = given
+            .of_workload(&json!({}), Some("west.example"))
+            .to_string();
+        assert_eq!(shared.matches("hub.example/").count(), 3);
+        assert_eq!(own, shared.replace("hub.example", "west.example"));
     }
 }

@@ -92,7 +92,10 @@ pub fn render(
             own["openshift"] = inputs.openshift.into();
             own["webhook"]["managerUsers"] = inputs.trusts.as_deref().unwrap_or_default().into();
             let release = Release::new(WORKLOAD_NAMESPACE, WORKLOAD_RELEASE);
-            let values = given.of_workload(&merged(&inputs.asked, &own));
+            let registry = zone
+                .cluster(cluster)
+                .and_then(|entry| entry.image_registry.as_deref());
+            let values = given.of_workload(&merged(&inputs.asked, &own), registry);
             (WORKLOAD_CONTROL_PLANE, release, values)
         }
     };
