@@ -41,7 +41,8 @@ pub struct DRBDReplicationPolicySpec {
     #[serde(default = "protocol_c")]
     pub protocol: Protocol,
     /// Storage class on the standby side for each class of the VM's volumes. Without any mapping a
-    /// class maps to the class of the same name; with mappings every class must be covered.
+    /// class maps to the class of the same name; with mappings every class must be covered. For a VM on the zone's
+    /// second cluster, a class without an entry maps to the one class that maps to it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub storage_class_mappings: Vec<StorageClassMapping>,
     /// Speed of resynchronisation.

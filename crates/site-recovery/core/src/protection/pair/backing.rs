@@ -5,6 +5,7 @@ use farshore_common::storage::mark;
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
+use farshore_site_recovery_api::replication_policy::StorageClassMapping;
 use farshore_site_recovery_api::restore_request::RESTORED_BY;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 
@@ -84,11 +85,28 @@ pub(crate) fn class(claim: &PersistentVolumeClaim) -> Option<&str> {
 /// The class on the other side: as the policy maps it; without any mapping, the class of that name.
 pub(crate) fn mapped_class(ctx: &RequestContext, class: &str) -> Option<String> {
     let mappings = &ctx.policy?.spec.storage_class_mappings;
+    let first = ctx.zone.spec.clusters.first();
+    let is_way_back = first.is_some_and(|first| first.name == ctx.target);
+    counterpart(mappings, class, is_way_back).map(Into::into)
+}
+
+/// On the way back, a class without an entry of its own has the one class that maps to it.
+fn counterpart<'a>(
+    mappings: &'a [StorageClassMapping],
+    class: &'a str,
+    is_way_back: bool,
+) -> Option<&'a str> {
     if mappings.is_empty() {
-        return Some(class.into());
+        return Some(class);
     }
-    let mapping = mappings.iter().find(|m| m.source == class);
-    mapping.map(|m| m.target.clone())
+    if let Some(mapping) = mappings.iter().find(|m| m.source == class) {
+        return Some(&mapping.target);
+    }
+    let mut reversed = mappings.iter().filter(|m| m.target == class);
+    match (reversed.next(), reversed.next()) {
+        (Some(only), None) if is_way_back => Some(&only.source),
+        _ => None,
+    }
 }
 
 /// The class that a claim of the source has on one side.
@@ -330,4 +348,24 @@ pub(crate) fn image_bytes(claim_bytes: i64) -> i64 {
     // A small file system keeps more than a sixteenth: ext4 has 957 MiB of 1 GiB free, and XFS's log takes 64 MiB.
     let overhead = (claim_bytes / 4).min(192 * MIB).max(claim_bytes / 16);
     (claim_bytes - overhead) / MIB * MIB
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mapping_is_reversed_on_the_way_back_unless_that_is_ambiguous() {
+        let mappings =
+            [("gold", "ssd"), ("silver", "hdd"), ("bronze", "hdd")].map(|(source, target)| {
+                StorageClassMapping {
+                    source: source.into(),
+                    target: target.into(),
+                }
+            });
+        assert_eq!(counterpart(&mappings, "gold", false), Some("ssd"));
+        assert_eq!(counterpart(&mappings, "ssd", true), Some("gold"));
+        assert_eq!(counterpart(&mappings, "ssd", false), None);
+        assert_eq!(counterpart(&mappings, "hdd", true), None);
+    }
 }
