@@ -10,6 +10,8 @@ replicas: 1
 # The pods of probes. The image needs BusyBox. A namespace whose user range lacks runAsUser gets the first user of that range.
 probe:
   image: docker.io/library/busybox:1.36
+  # Its replacement on each site that has its own registry, such as {west: registry.west.example/busybox:1.36}.
+  siteImages: {}
   runAsUser: "65534"
 # Log filter, as in RUST_LOG.
 logLevel: info

@@ -45,9 +45,13 @@ spec:
               value: /run/webhook
             # For the sites' copies, from which `kubectl dr recover` installs the same images.
             - name: CHART_VALUES
-              value: {{ printf "{\"image\":%s,\"imagePullSecrets\":%s,\"probe\":{\"image\":%s,\"runAsUser\":%s}}" (toJson .Values.image) (toJson .Values.imagePullSecrets) (toJson (.Values.probe).image) (toJson ((.Values.probe).runAsUser | default "")) | quote }}
+              value: {{ printf "{\"image\":%s,\"imagePullSecrets\":%s,\"probe\":{\"image\":%s,\"siteImages\":%s,\"runAsUser\":%s}}" (toJson .Values.image) (toJson .Values.imagePullSecrets) (toJson (.Values.probe).image) (toJson (.Values.probe).siteImages) (toJson ((.Values.probe).runAsUser | default "")) | quote }}
             - name: PROBE_IMAGE
               value: {{ (.Values.probe).image | default "docker.io/library/busybox:1.36" | quote }}
+            {{- with (.Values.probe).siteImages }}
+            - name: PROBE_SITE_IMAGES
+              value: {{ toJson . | quote }}
+            {{- end }}
             {{- with (.Values.probe).runAsUser }}
             - name: PROBE_USER
               value: {{ . | quote }}

@@ -44,6 +44,8 @@ kinds! {
 pub struct Settings {
     /// An image with BusyBox.
     pub probe_image: String,
+    /// Its replacement on each site that has its own registry.
+    pub site_probe_images: BTreeMap<String, String>,
     /// The user of a probe's pod, where its namespace allows that.
     pub probe_user: Option<i64>,
     /// The values of the chart that a rebuilt hub needs.
@@ -52,10 +54,20 @@ pub struct Settings {
     pub hub: Hub,
 }
 
+impl Settings {
+    /// The image of a probe whose Job has this key.
+    pub fn probe_image_for(&self, job: &Key) -> &str {
+        let site = job.site.as_ref();
+        site.and_then(|(name, _)| self.site_probe_images.get(name))
+            .unwrap_or(&self.probe_image)
+    }
+}
+
 impl Default for Settings {
     fn default() -> Self {
         Self {
             probe_image: "docker.io/library/busybox:1.36".into(),
+            site_probe_images: BTreeMap::new(),
             probe_user: None,
             values: Value::Null,
             hub: Hub::default(),

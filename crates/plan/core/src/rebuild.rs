@@ -99,6 +99,12 @@ pub fn plan(facts: &Facts, situation: &Situation) -> Result<Rebuild, String> {
     });
     (plan.images)
         .extend(Some(text(&values["probe"]["image"]).to_owned()).filter(|it| !it.is_empty()));
+    let of_sites = values["probe"]["siteImages"]
+        .as_object()
+        .into_iter()
+        .flatten();
+    plan.images
+        .extend(of_sites.map(|(_, image)| text(image).to_owned()));
     plan.define(&crds());
     let operator = Operator {
         chart: OPERATOR,

@@ -41,6 +41,14 @@ fn settings(process: &Process) -> Result<Settings, ProcessError> {
     Ok(Settings {
         values: serde_json::from_str(process.required("CHART_VALUES")?).unwrap_or_default(),
         probe_image: process.required("PROBE_IMAGE")?.into(),
+        site_probe_images: serde_json::from_str(
+            process.optional("PROBE_SITE_IMAGES").unwrap_or("{}"),
+        )
+        .map_err(|_| {
+            ProcessError::new(
+                "PROBE_SITE_IMAGES must map sites to images; correct the value probe.siteImages",
+            )
+        })?,
         probe_user: user.map_err(|_| {
             ProcessError::new("PROBE_USER must be a number; set the value probe.runAsUser")
         })?,

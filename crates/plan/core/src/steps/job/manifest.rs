@@ -55,7 +55,7 @@ pub(super) fn manifest(
 ) -> Value {
     let template = match (&step.job, &step.probe) {
         (Some(job), _) => job.template.clone(),
-        (_, Some(probe)) => probe_template(scope, probe, address, ranges),
+        (_, Some(probe)) => probe_template(scope, probe, key, address, ranges),
         _ => Value::Null,
     };
     let own = |field: &str| {
@@ -115,6 +115,7 @@ fn variable(name: &str, value: &str) -> Value {
 fn probe_template(
     scope: &Scope,
     probe: &Probe,
+    key: &Key,
     address: &str,
     ranges: Option<&UserRanges>,
 ) -> Value {
@@ -142,7 +143,7 @@ fn probe_template(
         "automountServiceAccountToken": false, "enableServiceLinks": false, "terminationGracePeriodSeconds": 1,
         "securityContext": security,
         "containers": [{
-            "name": "probe", "image": scope.settings.probe_image, "command": ["sh", "-c", PROBE], "env": env,
+            "name": "probe", "image": scope.settings.probe_image_for(key), "command": ["sh", "-c", PROBE], "env": env,
             "resources": { "requests": resources, "limits": resources },
             "securityContext": {
                 "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": { "drop": ["ALL"] },
