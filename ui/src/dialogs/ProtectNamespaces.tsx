@@ -17,6 +17,12 @@ const DEFAULT_SCHEDULE: [string, string] = ["", "The config's, or every 15 minut
 
 const optionOf = ({ name, schedule }: Schema["Schedule"]): [string, string] => [name, `${name} (${schedule})`];
 
+/** Reads `a=b, c=d`. The server refuses a name without a counterpart. */
+function pairsOf(text: string): Record<string, string> | undefined {
+  const pairs = text.match(/[^ ,]+/g)?.map((pair) => pair.split("="));
+  return pairs && Object.fromEntries(pairs.map(([source = "", ...target]) => [source, target.join("=")]));
+}
+
 export function ProtectNamespacesButton() {
   const { pairs, components, instances } = useBoard();
   const namespace =
@@ -44,6 +50,8 @@ function ProtectNamespaces({ namespace, configs }: { namespace: string; configs:
   const [config, setConfig] = useState(configs[0]?.name ?? "");
   const [text, setText] = useState("");
   const [name, setName] = useState("");
+  const [storageClasses, setStorageClasses] = useState("");
+  const [registries, setRegistries] = useState("");
   const [picked, setPicked] = useState<Record<string, string>>({});
   const namespaces = [...new Set(text.split(/[ ,]+/).filter(Boolean))];
   const schedule = (type: Schema["PolicyType"]) => {
@@ -62,6 +70,8 @@ function ProtectNamespaces({ namespace, configs }: { namespace: string; configs:
     namespaces,
     dataSyncPolicy: ofData.value || null,
     resourceSyncPolicy: ofResources.value || null,
+    storageClasses: pairsOf(storageClasses) ?? null,
+    registries: pairsOf(registries) ?? null,
   };
   const terms = JSON.stringify(body);
   const settled = useSettled(terms);
@@ -112,6 +122,22 @@ function ProtectNamespaces({ namespace, configs }: { namespace: string; configs:
       <div className="pair">
         <Select label="Data schedule" name="dataSyncPolicy" {...ofData} />
         <Select label="Resource schedule" name="resourceSyncPolicy" {...ofResources} />
+      </div>
+      <div className="pair">
+        <Field
+          label="Storage classes"
+          name="storageClasses"
+          value={storageClasses}
+          onChange={setStorageClasses}
+          help="Only if they differ, such as gp3=ceph."
+        />
+        <Field
+          label="Registries"
+          name="registries"
+          value={registries}
+          onChange={setRegistries}
+          help="Only if they differ, such as east.example=west.example."
+        />
       </div>
       <Alert isInline variant="warning" component="p" title={`Each sync overwrites these namespaces on ${target}`}>
         <p>The application keeps running on {source}.</p>

@@ -9,6 +9,7 @@ use farshore_site_recovery_api::VmRef;
 use farshore_testudo_api::operation::OperationType;
 use farshore_testudo_api::{self as testudo_api, DisasterInstance, StorageRepository};
 use farshore_workloads::propose::protect::group::{check_joining, check_name};
+use farshore_workloads::propose::protect::mappings::Mappings;
 use farshore_workloads::propose::protect::namespaces::ProtectNamespaces;
 use farshore_workloads::propose::protect::placement::ProtectPlacement;
 use farshore_workloads::propose::workload::instance::Operate;
@@ -76,6 +77,15 @@ pub struct Protect {
     /// Require CSI snapshots, and never copy live files [default: snapshots where the volumes have them]
     #[arg(long, help_heading = NAMESPACES)]
     snapshots: bool,
+    /// A StorageClass of the source and its counterpart on the target, such as gp3=ceph [default: as in the Clusters' spec.site]
+    #[arg(long, value_name = "SOURCE=TARGET", value_delimiter = ',', value_parser = pair, help_heading = NAMESPACES)]
+    storage_class: Vec<(String, String)>,
+    /// The same for an IngressClass
+    #[arg(long, value_name = "SOURCE=TARGET", value_delimiter = ',', value_parser = pair, help_heading = NAMESPACES)]
+    ingress_class: Vec<(String, String)>,
+    /// The same for the registry of images, such as registry.east.example=registry.west.example
+    #[arg(long, value_name = "SOURCE=TARGET", value_delimiter = ',', value_parser = pair, help_heading = NAMESPACES)]
+    registry: Vec<(String, String)>,
     /// Labels of the PVCs to protect, such as app=shop [default: all PVCs of the namespace]
     #[arg(long, value_name = "KEY=VALUE", value_delimiter = ',', value_parser = label, help_heading = "Placements (Ramen)")]
     pvc_selector: Vec<(String, String)>,
@@ -121,6 +131,11 @@ fn label(text: &str) -> Result<(String, String), &'static str> {
         .filter(|(key, value)| !key.is_empty() && is_plain(key) && is_plain(value));
     pair.map(|(key, value)| (key.into(), value.into()))
         .ok_or("expected KEY=VALUE")
+}
+
+fn pair(text: &str) -> Result<(String, String), &'static str> {
+    let (source, target) = text.split_once('=').ok_or("expected SOURCE=TARGET")?;
+    Ok((source.into(), target.into()))
 }
 
 impl Protect {
@@ -231,6 +246,17 @@ impl Protect {
                 is_namespace,
             ),
             ("--snapshots", self.snapshots, is_namespace),
+            (
+                "--storage-class",
+                !self.storage_class.is_empty(),
+                is_namespace,
+            ),
+            (
+                "--ingress-class",
+                !self.ingress_class.is_empty(),
+                is_namespace,
+            ),
+            ("--registry", !self.registry.is_empty(), is_namespace),
             (
                 "--pvc-selector",
                 !self.pvc_selector.is_empty(),
@@ -402,6 +428,11 @@ impl Protect {
             data_sync_policy: self.data_sync_policy.clone(),
             resource_sync_policy: self.resource_sync_policy.clone(),
             needs_snapshots: self.snapshots,
+            mappings: Mappings {
+                storage_classes: self.storage_class.clone(),
+                ingress_classes: self.ingress_class.clone(),
+                registries: self.registry.clone(),
+            },
             ..ProtectNamespaces::default()
         };
         let listings = asked.listings(&inventory.resources.objects);

@@ -1,8 +1,11 @@
 //! Protecting namespaces with Testudo.
 
+use std::collections::BTreeMap;
+
 use farshore_client::dependents;
 use farshore_testudo_api::policy::{PolicyState, PolicyType};
 use farshore_testudo_api::{DisasterInstance, DisasterPolicy};
+use farshore_workloads::propose::protect::mappings::Mappings;
 use farshore_workloads::propose::protect::namespaces::ProtectNamespaces;
 use farshore_workloads::propose::{Intent, Proposal};
 use farshore_workloads::response_types;
@@ -29,6 +32,12 @@ pub struct NewInstance {
     data_sync_policy: Option<String>,
     /// Name of a DisasterPolicy of the type ResourceSync, with the same default.
     resource_sync_policy: Option<String>,
+    /// For a StorageClass of the source cluster, its counterpart on the target. Without it, the Clusters' `spec.site` applies.
+    storage_classes: Option<BTreeMap<String, String>>,
+    /// The same for IngressClasses.
+    ingress_classes: Option<BTreeMap<String, String>>,
+    /// The same for the registries of images.
+    registries: Option<BTreeMap<String, String>>,
 }
 
 response_types! {
@@ -61,6 +70,11 @@ async fn propose(call: &Call, asked: NewInstance) -> Result<Proposal> {
         config: Some(asked.config),
         data_sync_policy: asked.data_sync_policy,
         resource_sync_policy: asked.resource_sync_policy,
+        mappings: Mappings {
+            storage_classes: asked.storage_classes.into_iter().flatten().collect(),
+            ingress_classes: asked.ingress_classes.into_iter().flatten().collect(),
+            registries: asked.registries.into_iter().flatten().collect(),
+        },
         ..ProtectNamespaces::default()
     };
     let listings = intent.listings(&snapshot.objects);

@@ -4,6 +4,7 @@
 //! once, however many VMs it has.
 
 pub mod group;
+pub mod mappings;
 pub mod namespaces;
 pub mod overlap;
 pub mod placement;

@@ -7,11 +7,14 @@ use farshore_common::{meta, object, spelling, text, words};
 use farshore_site_recovery_core::kinds::VM;
 use farshore_testudo_api::instance::DEFAULT_SCHEDULE;
 use farshore_testudo_api::policy::{PolicyState, PolicyType};
-use farshore_testudo_api::{DisasterConfig, DisasterInstance, DisasterPolicy};
+use farshore_testudo_api::{Cluster, DisasterConfig, DisasterInstance, DisasterPolicy};
+use farshore_testudo_core::modifiers::Direction;
+use farshore_testudo_core::sites::Sites;
 use kube::Resource;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::mappings::Mappings;
 use super::vms::{check_namespaces, is_label};
 use super::{overlap, snapshots};
 use crate::board::HubObjects;
@@ -39,6 +42,8 @@ pub struct ProtectNamespaces {
     pub resource_sync_policy: Option<String>,
     /// Rules out a live copy.
     pub needs_snapshots: bool,
+    /// They go over those that follow from the Clusters' `spec.site`.
+    pub mappings: Mappings,
     /// The answers to [`Self::listings`].
     pub sites: SiteLists,
 }
@@ -54,6 +59,7 @@ impl ProtectNamespaces {
         let namespaces = Vec::from_iter(self.namespaces.iter().map(String::as_str));
         let mut all = snapshots::listings(source, &namespaces);
         all.push(Listing::all(source, NAMESPACE));
+        all.extend(self.mappings.listings(source, target, &namespaces));
         for cluster in [source, target] {
             all.extend(Listing::within(cluster, VM, &namespaces));
         }
@@ -93,7 +99,7 @@ impl ProtectNamespaces {
             let why = "The name of an instance has lower-case letters, digits, '-' and '.', with a letter or digit at both ends.";
             return Err(Blocker::invalid("name", why));
         }
-        Ok(())
+        self.mappings.check_input()
     }
 
     /// Adds the step of each sync, and the policies that were chosen.
@@ -281,6 +287,18 @@ pub(in crate::propose) fn propose(cx: &Context, asked: &ProtectNamespaces) -> Pr
             plain,
             asked.needs_snapshots,
         );
+    }
+    let sites = Sites::new(cx.objects.all::<Cluster>());
+    let direction = Direction {
+        source,
+        target,
+        forward: true,
+    };
+    asked
+        .mappings
+        .add(&mut proposal, &asked.sites, &sites, direction);
+    if let Some(policy) = asked.mappings.policy() {
+        spec["restorePolicy"] = policy;
     }
     let metadata = json!({ "namespace": place, "name": asked.name });
     let write = Write::Create(manifest::<DisasterInstance>(metadata, spec));
