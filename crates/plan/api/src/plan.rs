@@ -254,6 +254,15 @@ impl RecoveryPlanSpec {
             false => (&self.recovery, &self.primary),
         }
     }
+
+    /// The mode of the run that stops the workloads and starts them on `target`. Only a failback has the steps for the primary.
+    pub fn planned_mode(&self, target: &str) -> Mode {
+        if self.primary.name == target {
+            Mode::Failback
+        } else {
+            Mode::Planned
+        }
+    }
 }
 
 impl Step {

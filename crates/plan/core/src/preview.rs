@@ -300,6 +300,14 @@ fn cautions(scope: &Scope) -> Vec<String> {
         Mode::Unplanned => vec![format!(
             "The source may still be running. If {source} is only disconnected, its workloads keep running, and both sites will write. Make sure that {source} is down."
         )],
+        // Only a run that names its mode gets here.
+        Mode::Planned if scope.plan.planned_mode(&scope.target.name) == Mode::Failback => {
+            let steps = scope.plan.steps.iter();
+            let left_out =
+                steps.filter(|step| is_in(step, Mode::Failback) && !is_in(step, Mode::Planned));
+            let left_out = Vec::from_iter(left_out.map(|step| step.name.as_str()));
+            Vec::from_iter(listed("Left out, because this is no failback", &left_out))
+        }
         // A list of modes easily misses this one, which is the rarest.
         Mode::Restore => {
             let steps = scope.plan.steps.iter();

@@ -41,15 +41,6 @@ impl WayBack {
     }
 }
 
-/// The mode of the run back to a site.
-pub(crate) fn mode(plan: &RecoveryPlanSpec, cluster: &str) -> Mode {
-    if plan.primary.name == cluster {
-        Mode::Failback
-    } else {
-        Mode::Planned
-    }
-}
-
 /// None if a restore of a resolved plan on `target` moves nothing that the plan can return. `history` are the plan's runs.
 pub(crate) fn choose(
     plan: &RecoveryPlanSpec,
@@ -71,7 +62,7 @@ pub(crate) fn choose(
         if !is_moved && !away.contains(&step.name) {
             continue;
         }
-        if is_in(step, mode(plan, home)) {
+        if is_in(step, plan.planned_mode(home)) {
             steps.push(step.name.clone());
         } else {
             staying.push(step.name.clone());

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::{Decision, POLL};
 use crate::facts::{Command, Facts, Key, RUN};
 use crate::steps::request::listed;
-use crate::way_back::{self, WayBack};
+use crate::way_back::WayBack;
 
 /// The reason until the run was seen to exist. It is never created again after that.
 const REQUESTING: &str = "Requesting";
@@ -162,7 +162,7 @@ fn set(restore: &RecoveryRun, report: Report, out: &mut Decision, now: Timestamp
 fn manifest(restore: &RecoveryRun, failback: &Failback) -> Value {
     let (spec, name) = (&restore.spec, meta::name(&restore.metadata));
     let plan = restore.status.as_ref().and_then(|it| it.plan.as_ref());
-    let mode = plan.map(|plan| way_back::mode(plan, &failback.cluster));
+    let mode = plan.map(|plan| plan.planned_mode(&failback.cluster));
     let owner = json!({ "apiVersion": RUN.api_version, "kind": RUN.kind, "name": name, "uid": restore.metadata.uid });
     json!({
         "apiVersion": RUN.api_version, "kind": RUN.kind,

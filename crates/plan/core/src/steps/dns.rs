@@ -88,8 +88,10 @@ fn record_problem(
         let problem = Problem::new(fact, cause)
             .advise("A run to that site sets the name, and runs the plan's Jobs again")
             .run(format!(
-                "kubectl dr -n {} run start {} --mode planned --to {home}",
-                scope.namespace, scope.name
+                "kubectl dr -n {} run start {} --mode {} --to {home}",
+                scope.namespace,
+                scope.name,
+                scope.plan.planned_mode(home).as_str().to_lowercase()
             ));
         return Some((CheckResult::Warning, problem.into()));
     }
