@@ -149,20 +149,17 @@ pub struct Confirmation {
 }
 
 impl Confirmation {
-    /// Whether `--yes` was given, so that nobody has to read the preview.
-    pub fn is_given(self) -> bool {
-        self.yes
-    }
-
     /// As [`Self::ask`], for a command that scripts run without `--yes`.
     pub fn ask_on_terminal(self, question: &str) -> anyhow::Result<()> {
-        match std::io::stdin().is_terminal()
-            && std::io::stderr().is_terminal()
-            && !host::is_present()
-        {
-            true => self.ask(question),
-            false => Ok(()),
+        if is_attended() {
+            self.ask(question)?;
         }
+        Ok(())
+    }
+
+    /// Whether the user wants something other than what was typed. `--yes` confirms only what was typed, so it declines.
+    pub fn offer(self, question: &str) -> anyhow::Result<bool> {
+        Ok(!self.yes && is_attended() && is_answered_yes(question)?)
     }
 
     /// Fails with [`Exit::Refused`] unless the answer is yes, and with [`Exit::Usage`] where nobody can be asked.
@@ -173,18 +170,26 @@ impl Confirmation {
         if !std::io::stdin().is_terminal() {
             return Err(Exit::Usage.because(format!("cannot ask \"{question}\" without a terminal. Nothing was changed. To confirm, add --yes")));
         }
-        write!(
-            std::io::stderr(),
-            "{} ",
-            fitted(&format!("{question} [y/N]"), &Term::stderr())
-        )?;
-        let mut answer = String::new();
-        std::io::stdin().read_line(&mut answer)?;
-        match answer.trim().to_lowercase().as_str() {
-            "y" | "yes" => Ok(()),
-            _ => Err(Exit::Refused.because("not confirmed; nothing was changed")),
+        if !is_answered_yes(question)? {
+            return Err(Exit::Refused.because("not confirmed; nothing was changed"));
         }
+        Ok(())
     }
+}
+
+fn is_attended() -> bool {
+    std::io::stdin().is_terminal() && std::io::stderr().is_terminal() && !host::is_present()
+}
+
+fn is_answered_yes(question: &str) -> std::io::Result<bool> {
+    write!(
+        std::io::stderr(),
+        "{} ",
+        fitted(&format!("{question} [y/N]"), &Term::stderr())
+    )?;
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer)?;
+    Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
 }
 
 /// Objects as kubectl prints several.

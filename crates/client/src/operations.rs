@@ -34,6 +34,16 @@ impl Proposer<'_> {
         self.decide(|cx| propose::propose(cx, intent)).await
     }
 
+    /// Decides without asking the hub. That tells what would fail over, but not whether it can.
+    pub fn foresee<T>(self, decide: impl FnOnce(&Context) -> T) -> T {
+        decide(&Context {
+            objects: self.objects,
+            board: self.board,
+            answers: &Answers::default(),
+            now: self.now,
+        })
+    }
+
     /// Decides again until all that the decision asks is answered.
     pub async fn decide<T>(self, decide: impl Fn(&Context) -> T) -> T {
         let mut answers = Answers::default();

@@ -37,6 +37,12 @@ response_types! {
             force: bool,
             /// The members of a group that fail over alone, as `namespace/name`. Empty for all.
             vms: Vec<String>,
+            /// Whether it is a failback with options. Without `to`, it then returns to where it began.
+            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+            failback: bool,
+            /// Whether the workload fails over by itself, even if a recovery plan covers it.
+            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+            ignore_plans: bool,
         },
         /// Fail over everything that is active on a lost site.
         FailoverSite { cluster: String },
@@ -95,6 +101,8 @@ impl Action {
             unplanned: false,
             force: false,
             vms: Vec::new(),
+            failback: false,
+            ignore_plans: false,
         }
     }
 

@@ -147,6 +147,8 @@ fn unplanned(id: &str, to: Option<&str>, force: bool, vms: &[VmRef]) -> Action {
         unplanned: true,
         force,
         vms: names(vms),
+        failback: false,
+        ignore_plans: false,
     }
 }
 

@@ -18,13 +18,26 @@ interface Edits {
   force?: boolean;
 }
 
-/** A failback has no options of its own. With one, it is a failover to the standby. */
+/** The options are those of the verb `failover`, so a failback with one has that verb. `ignorePlans` is sent beside it. */
 function edited(action: PreviewedAction, { unplanned, force }: Edits): PreviewedAction {
   if (action.verb === "failover")
-    return { ...action, unplanned: unplanned ?? action.unplanned, force: force ?? action.force };
+    return {
+      ...action,
+      unplanned: unplanned ?? action.unplanned,
+      force: force ?? action.force,
+      ignorePlans: undefined,
+    };
   if (action.verb === "operate") return { ...action, force: force ?? action.force };
   if (action.verb === "failback" && (unplanned || force))
-    return { verb: "failover", id: action.id, to: null, vms: [], unplanned: !!unplanned, force: !!force };
+    return {
+      verb: "failover",
+      id: action.id,
+      failback: true,
+      to: null,
+      vms: [],
+      unplanned: !!unplanned,
+      force: !!force,
+    };
   return action;
 }
 
@@ -38,7 +51,7 @@ interface Props {
 
 export function ActionDialog({ action: offered, label, remedy }: Props) {
   const [edits, setEdits] = useState<Edits>({});
-  const [ignorePlans, setIgnorePlans] = useState(false);
+  const [ignorePlans, setIgnorePlans] = useState(offered.verb === "failover" && !!offered.ignorePlans);
   const [queue, setQueue] = useState(false);
   const [lossless, setLossless] = useState(true);
   const [reason, setReason] = useState("");

@@ -1,10 +1,11 @@
-//! The failover or failback of one ProtectionGroup: shows the zone manager's preview, asks, and makes the request.
+//! The failover or failback of one ProtectionGroup: shows the preview, asks, and makes the request or runs the group's plan.
 
 use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use farshore_client::operations::Proposer;
 use farshore_common::words;
+use farshore_plan_api::RecoveryPlan;
 use farshore_site_recovery_api::failover_request::FailoverType;
 use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, VmRef};
 use farshore_site_recovery_core::failover::plan::{WHOLE, for_display};
@@ -13,15 +14,17 @@ use farshore_workloads::assess::Severity;
 use farshore_workloads::assess::site_recovery::assess;
 use farshore_workloads::board::objects::{id, path_in};
 use farshore_workloads::points::parse_vm;
-use farshore_workloads::propose::failover::Failover as Asked;
+use farshore_workloads::propose::failover::{
+    Failover as Asked, new_run, unused_by_plan, without_plan,
+};
 use farshore_workloads::propose::workload::{self, group};
-use farshore_workloads::propose::{Blocker, Intent, Proposal, Write, propose};
+use farshore_workloads::propose::{Blocker, Proposal, Write};
 use serde_json::json;
 
 use super::options::WaitOptions;
 use super::proposals::{self, Reading, refuse};
 use super::session::{Session, title};
-use super::{failover_status, spelling};
+use super::{covering_plan, failover_status, run, spelling};
 use crate::cluster::name;
 use crate::exit::Exit;
 use crate::output::{self, Confirmation};
@@ -35,6 +38,9 @@ pub struct Preview {
     /// Cluster to fail over to
     #[arg(long, value_name = "CLUSTER")]
     pub to: String,
+    /// Preview the failover without the order, approvals, Jobs and DNS steps of its recovery plan
+    #[arg(long)]
+    ignore_recovery_plans: bool,
     #[command(flatten)]
     pub options: FailoverOptions,
 }
@@ -51,6 +57,9 @@ pub struct Failover {
     /// Fail over only this VM of the group; the others keep running. Can be repeated
     #[arg(long = "vm", value_name = "NAMESPACE/NAME", value_delimiter = ',', value_parser = parse_vm)]
     vms: Vec<VmRef>,
+    /// Fail the group over without the order, approvals, Jobs and DNS steps of its recovery plan
+    #[arg(long)]
+    ignore_recovery_plans: bool,
     #[command(flatten)]
     pub start: StartOptions,
     #[command(subcommand)]
@@ -65,6 +74,9 @@ pub struct Failback {
     /// Fail back only this VM of the group; the others keep running. Can be repeated
     #[arg(long = "vm", value_name = "NAMESPACE/NAME", value_delimiter = ',', value_parser = parse_vm)]
     vms: Vec<VmRef>,
+    /// Fail the group back without the order, approvals, Jobs and DNS steps of its recovery plan
+    #[arg(long)]
+    ignore_recovery_plans: bool,
     /// Print the preview and change nothing; exits with 4 if the failback would be refused
     #[arg(long, conflicts_with_all = ["wait", "skip_preview"])]
     pub dry_run: bool,
@@ -144,8 +156,11 @@ async fn read_group(session: &Session, name: &str) -> anyhow::Result<(String, Re
 impl Preview {
     pub async fn run(self, session: &Session) -> anyhow::Result<()> {
         let (id, reading) = read_group(session, &self.group).await?;
-        let asked = self.options.asked(&id, Some(&self.to))?;
-        preview(session, reading.proposer(session), &asked).await
+        let asked = Asked {
+            ignore_plans: self.ignore_recovery_plans,
+            ..self.options.asked(&id, Some(&self.to))?
+        };
+        named(session, reading.proposer(session), &asked, None).await
     }
 }
 
@@ -157,11 +172,16 @@ impl Failover {
                 let (id, reading) = read_group(session, &group).await?;
                 let asked = Asked {
                     vms: self.vms,
+                    ignore_plans: self.ignore_recovery_plans,
                     ..self.start.asked(&id, Some(&to))?
                 };
-                self.start
-                    .fail_over(session, reading.proposer(session), &asked)
-                    .await
+                named(
+                    session,
+                    reading.proposer(session),
+                    &asked,
+                    Some(&self.start),
+                )
+                .await
             }
             _ => Err(Exit::Usage.because(
                 "put status, list or abort directly after `failover`, before names and flags",
@@ -176,15 +196,94 @@ impl Failback {
         let asked = Asked {
             vms: self.vms,
             failback: true,
+            ignore_plans: self.ignore_recovery_plans,
             ..self.start.asked(&id, None)?
         };
-        if self.dry_run {
-            return preview(session, reading.proposer(session), &asked).await;
-        }
-        self.start
-            .fail_over(session, reading.proposer(session), &asked)
-            .await
+        let start = (!self.dry_run).then_some(&self.start);
+        named(session, reading.proposer(session), &asked, start).await
     }
+}
+
+/// The failover of a group that the user has named, in either tool. A dry run has no `start`.
+pub async fn named(
+    session: &Session,
+    proposer: Proposer<'_>,
+    asked: &Asked,
+    start: Option<&StartOptions>,
+) -> anyhow::Result<()> {
+    let confirmation = start.map(|start| start.confirmation);
+    let Some(plan) = covering_plan::choose(session, proposer, asked, confirmation)? else {
+        return alone(session, proposer, asked, start).await;
+    };
+    let outcome = run_plan(session, proposer, &plan, start).await;
+    after_run(session, proposer, (asked, &plan.id), start, outcome).await
+}
+
+/// Without a plan.
+pub async fn alone(
+    session: &Session,
+    proposer: Proposer<'_>,
+    asked: &Asked,
+    start: Option<&StartOptions>,
+) -> anyhow::Result<()> {
+    match start {
+        Some(start) => start.fail_over(session, proposer, asked).await,
+        None => preview(session, &Review::new(session, proposer, asked).await?),
+    }
+}
+
+async fn run_plan(
+    session: &Session,
+    proposer: Proposer<'_>,
+    asked: &Asked,
+    start: Option<&StartOptions>,
+) -> anyhow::Result<()> {
+    let (namespace, name) = path_in(&asked.id).split_once('/').unwrap_or_default();
+    let plan = proposer.objects.find::<RecoveryPlan>(namespace, name);
+    let plan = plan.ok_or_else(|| anyhow::anyhow!("there is no RecoveryPlan {name}"))?;
+    let mut hub = session.within(namespace);
+    if !hub.format.is_text() {
+        hub = hub.aside();
+    }
+    hub.warn(unused_by_plan(asked).as_slice());
+    let new = proposer.foresee(|cx| new_run(cx, asked));
+    let Some(start) = start else {
+        run::show(&hub, proposer, plan, &new, true).await?;
+        return Ok(());
+    };
+    session.announce();
+    let launch = run::Launch {
+        dry_run: false,
+        confirmation: start.confirmation,
+        waiting: start.waiting,
+    };
+    launch.run(&hub, proposer, plan, &new).await
+}
+
+/// Ends a command for which the plan with this id has run in place of one group, with this `outcome`. It prints what it would
+/// without a plan, because scripts read that: the manager's preview, or the request.
+pub async fn after_run(
+    session: &Session,
+    proposer: Proposer<'_>,
+    (asked, plan): (&Asked, &str),
+    start: Option<&StartOptions>,
+    outcome: anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let Some(start) = start else {
+        let own = Review::new(session, proposer, asked).await;
+        let shown = own.and_then(|mut review| {
+            // They would say that the plan is skipped, and the run's preview has had its own.
+            review.proposal.warnings.clear();
+            preview(session, &review)
+        });
+        return outcome.and(shown);
+    };
+    let has_no_run = matches!(&outcome, Err(error) if Exit::of(error) != Exit::Error);
+    if !session.format.is_text() && !has_no_run {
+        let ids = (asked.id.as_str(), plan);
+        covering_plan::print_request(session, proposer.board, ids, start.waiting.timeout).await?;
+    }
+    outcome
 }
 
 /// A group's proposal, with the zone manager's own words, which these commands print.
@@ -198,20 +297,15 @@ pub struct Review {
 impl Review {
     /// Fails if there is no target. The group fails over without its recovery plan, and the proposal warns of that.
     async fn new(session: &Session, proposer: Proposer<'_>, asked: &Asked) -> anyhow::Result<Self> {
-        let asked = Asked {
-            ignore_plans: true,
-            ..asked.clone()
-        };
-        let intent = Intent::Failover(asked.clone());
         let found = proposer.decide(|cx| {
-            let target = workload::target(cx, &asked)?;
+            let target = workload::target(cx, asked)?;
             let lines = if asked.skip_preview {
                 Ok(Vec::new())
             } else {
                 cx.answers
-                    .dry_run(&Write::Create(group::request(cx.objects, &asked, &target)))
+                    .dry_run(&Write::Create(group::request(cx.objects, asked, &target)))
             };
-            let proposal = propose(cx, &intent);
+            let proposal = without_plan(cx, asked);
             Ok::<_, Blocker>(Self {
                 proposal,
                 target,
@@ -253,12 +347,7 @@ fn obstacle(lines: &[String]) -> Option<(String, &'static str)> {
 }
 
 /// Prints the preview, and changes nothing.
-pub async fn preview(
-    session: &Session,
-    proposer: Proposer<'_>,
-    asked: &Asked,
-) -> anyhow::Result<()> {
-    let review = Review::new(session, proposer, asked).await?;
+fn preview(session: &Session, review: &Review) -> anyhow::Result<()> {
     let mut lines = review
         .lines
         .clone()
@@ -314,7 +403,7 @@ impl StartOptions {
         self.confirmation.ask(&question)
     }
 
-    pub async fn fail_over(
+    async fn fail_over(
         &self,
         session: &Session,
         proposer: Proposer<'_>,

@@ -1,6 +1,7 @@
 //! The commands that `kubectl dr` and `pgctl` share.
 
 pub(crate) mod config;
+pub(crate) mod covering_plan;
 pub(crate) mod evacuate;
 pub(crate) mod explain;
 pub(crate) mod failover;

@@ -1,9 +1,9 @@
-//! Proposals for the commands that make one request, and print it in their own way.
+//! Makes, refuses and sends the proposals of all commands.
 
 use farshore_client::operations::{Effect, Proposer, Sender};
 use farshore_client::requester;
 use farshore_workloads::action::Action;
-use farshore_workloads::board::Board;
+use farshore_workloads::board::{Board, HubObjects};
 use farshore_workloads::propose::{Blocker, Proposal};
 
 use super::session::{Hub, Kind};
@@ -15,8 +15,8 @@ use crate::rest;
 
 /// One reading of the hub.
 pub struct Reading {
-    resources: Resources,
-    board: Board,
+    pub resources: Resources,
+    pub board: Board,
 }
 
 impl Reading {
@@ -28,12 +28,32 @@ impl Reading {
     }
 
     pub fn proposer<'a>(&'a self, hub: &'a Hub) -> Proposer<'a> {
-        Proposer {
-            hub: &hub.cluster.client,
-            objects: &self.resources.objects,
-            board: &self.board,
-            now: host::clock().now(),
-        }
+        proposer(hub, &self.resources, &self.board)
+    }
+}
+
+/// What makes proposals from these objects of the hub.
+pub fn proposer<'a>(hub: &'a Hub, objects: &'a HubObjects, board: &'a Board) -> Proposer<'a> {
+    Proposer {
+        hub: &hub.cluster.client,
+        objects,
+        board,
+        now: host::clock().now(),
+    }
+}
+
+/// The field manager of this tool's writes.
+pub fn manager(hub: &Hub) -> &'static str {
+    if hub.is_dr() { "kubectl-dr" } else { "pgctl" }
+}
+
+/// `user` is recorded with each request that begins an operation.
+pub fn sender<'a>(hub: &'a Hub, user: Option<&'a str>) -> Sender<'a> {
+    Sender {
+        hub: &hub.cluster.client,
+        manager: manager(hub),
+        user,
+        now: host::clock().now(),
     }
 }
 
@@ -58,13 +78,7 @@ pub fn refuse(hub: &Hub, blockers: &[Blocker]) -> anyhow::Result<()> {
 /// Sends a proposal that has one write.
 pub async fn send<K: Kind>(hub: &Hub, proposal: &Proposal) -> anyhow::Result<(K, Effect)> {
     let user = requester::name(&hub.cluster.client).await;
-    let sender = Sender {
-        hub: &hub.cluster.client,
-        manager: "pgctl",
-        user: user.as_deref(),
-        now: host::clock().now(),
-    };
-    let sent = sender.send(&proposal.writes).await;
+    let sent = sender(hub, user.as_deref()).send(&proposal.writes).await;
     let mut sent = sent.map_err(|unsent| hub.cluster.failed(unsent.error))?;
     let sent = sent
         .pop()

@@ -21,6 +21,7 @@ use kube::ResourceExt;
 use serde_json::json;
 
 use super::options::{GlobalOptions, WaitOptions};
+use super::proposals::sender;
 use super::protect_plan;
 use super::session::{Session, age, title};
 use crate::cluster::name;
@@ -482,10 +483,10 @@ impl Unprotect {
         protect_plan::check(session, &proposal)?;
         session.warn(&proposal.warnings);
         session.warn(&proposal.dependents);
+        session.warn(&proposal.data_at_risk);
         let question = format!("{}? {}", proposal.title, proposal.steps.join(" "));
         session.ask(&self.confirmation, &question)?;
-        let prepared =
-            prepare_unprotect(protect_plan::sender(session), &session.zone, &asked).await;
+        let prepared = prepare_unprotect(sender(session, None), &session.zone, &asked).await;
         prepared.map_err(refused)?;
         let requests = asked.requests;
         session

@@ -1,12 +1,12 @@
 //! The reads and writes of protecting VMs and of their groups, for a session.
 
-use farshore_client::operations::Sender;
 use farshore_client::protect::{self, Sites};
 use farshore_site_recovery_api::ProtectionGroup;
 use farshore_workloads::propose::protect::survey::{Survey, Surveyor};
 use farshore_workloads::propose::protect::vms::{ProtectVms, ZoneObjects};
 use farshore_workloads::propose::{Blocker, Proposal};
 
+use super::proposals::sender;
 use super::session::{Hub, Session, unreadable};
 use crate::cluster::host;
 use crate::exit::Exit;
@@ -73,18 +73,9 @@ pub fn check(hub: &Hub, proposal: &Proposal) -> anyhow::Result<()> {
     first.map_or(Ok(()), |blocker| Err(refusal(hub, blocker)))
 }
 
-pub fn sender(hub: &Hub) -> Sender<'_> {
-    Sender {
-        hub: &hub.cluster.client,
-        manager: "pgctl",
-        user: None,
-        now: host::clock().now(),
-    }
-}
-
 /// Sends the write of a group, and returns that group. The caller has checked the proposal.
 pub async fn write_group(hub: &Hub, proposal: &Proposal) -> kube::Result<ProtectionGroup> {
-    let sent = sender(hub).send(&proposal.writes).await;
+    let sent = sender(hub, None).send(&proposal.writes).await;
     let first = sent.map_err(|unsent| unsent.error)?.into_iter().next();
     rest::typed(first.map(|sent| sent.object).unwrap_or_default())
 }

@@ -166,6 +166,12 @@ fn flags(action: &Action) -> String {
     all.extend(to.map(|to| format!(" --to {}", shell(to))));
     all.extend(unplanned.then(|| " --type unplanned".into()));
     all.extend(force.then(|| " --force".into()));
+    if let Action::Failover {
+        ignore_plans: true, ..
+    } = action
+    {
+        all.push(" --ignore-recovery-plans".into());
+    }
     all.concat() + " --wait"
 }
 
@@ -197,6 +203,8 @@ pub(crate) mod tests {
                 unplanned: true,
                 force: true,
                 vms: vms.clone(),
+                failback: false,
+                ignore_plans: true,
             },
             Action::FailoverSite {
                 cluster: "east".into(),
@@ -240,6 +248,15 @@ pub(crate) mod tests {
     /// Both tools' tests parse these.
     pub(crate) fn spelled(spell: impl Fn(&Action) -> Option<String>) -> Vec<String> {
         actions().iter().filter_map(spell).collect()
+    }
+
+    #[test]
+    fn a_failover_that_skips_its_plan_is_spelled_with_that_flag() {
+        let flags = "--type unplanned --force --ignore-recovery-plans --wait";
+        let dr = spelled(|action| Some(words(action, &short_reference)));
+        for all in [dr, spelled(pgctl_words)] {
+            assert!(all.iter().any(|words| words.ends_with(flags)), "{all:?}");
+        }
     }
 
     #[test]

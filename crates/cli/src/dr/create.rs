@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 
 use super::context::Context;
 use super::inventory::Inventory;
-use super::submit::MANAGER;
 use crate::cluster::name;
 use crate::commands::options::WaitOptions;
+use crate::commands::proposals::manager;
 use crate::commands::session::{Hub, title, unmet};
 use crate::exit::Exit;
 use crate::resources::by_cause;
@@ -127,7 +127,7 @@ impl CreatePlan {
     ) -> anyhow::Result<RecoveryPlan> {
         let dry_run = if self.dry_run { "&dryRun=All" } else { "" };
         let collection = rest::collection::<RecoveryPlan>(namespace);
-        let path = format!("{collection}?fieldManager={MANAGER}{dry_run}");
+        let path = format!("{collection}?fieldManager={}{dry_run}", manager(hub));
         match rest::create(&hub.cluster.client, &path, plan).await {
             Err(kube::Error::Api(status)) if status.code == 409 => {
                 Err(Exit::Refused.because(format!(

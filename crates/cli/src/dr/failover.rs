@@ -3,30 +3,24 @@
 use std::collections::BTreeSet;
 
 use farshore_common::words;
-use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use farshore_plan_api::RecoveryPlan;
 use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_api::action::ended_protection;
-use farshore_site_recovery_api::{FailoverRequest, VmRef};
-use farshore_workloads::board::Health;
+use farshore_site_recovery_api::VmRef;
 use farshore_workloads::points::parse_vm;
-use farshore_workloads::propose::failover::{
-    CoveringPlan, Failover as Asked, covering_plan, new_run,
-};
-use farshore_workloads::propose::{self, Answers, Intent, Proposal, site};
-use serde_json::{Value, json};
+use farshore_workloads::propose::failover::{Failover as Asked, new_run};
+use farshore_workloads::propose::{self, Intent, Proposal, site};
 
 use super::context::Context;
 use super::inventory::Inventory;
 use super::name::Name;
 use super::object::{Kind, Object};
-use super::submit::{Submission, command, proposer, submit};
-use crate::cluster::host;
-use crate::commands::failover::{StartOptions, preview};
-use crate::commands::run;
+use super::submit::{Submission, proposer, submit};
+use crate::commands::failover::{self, StartOptions};
 use crate::commands::session::Hub;
+use crate::commands::{covering_plan, run};
 use crate::exit::Exit;
 use crate::output;
-use crate::wait::{Progress, line};
 
 #[derive(clap::Args)]
 #[command(group = clap::ArgGroup::new("what").args(["names", "from", "selector"]).required(true).multiple(true))]
@@ -270,74 +264,52 @@ struct Request<'a> {
 }
 
 impl Request<'_> {
-    /// Decides without asking the hub. That tells what would fail over, but not whether it can.
-    fn foresee<T>(&self, decide: impl FnOnce(&propose::Context) -> T) -> T {
-        decide(&propose::Context {
-            objects: &self.inventory.resources.objects,
-            board: &self.inventory.board,
-            answers: &Answers::default(),
-            now: host::clock().now(),
-        })
+    /// None for a dry run.
+    fn real_start(&self) -> Option<&StartOptions> {
+        (!self.dry_run).then_some(self.start)
     }
 
     /// One workload or plan that the user has named.
     async fn named(&self, object: &Object) -> anyhow::Result<()> {
         let hub = &self.cx.hub;
-        let mut plan = self.foresee(|cx| covering_plan(cx, &self.asked));
-        // A script never moves more than it has named, and a plan's checks cannot be skipped.
-        let is_script = self.start.confirmation.is_given() || !hub.format.is_text();
-        let is_unfit =
-            |plan: &mut CoveringPlan| (plan.moves_more && is_script) || self.asked.skip_preview;
-        if let Some(unfit) = plan.take_if(is_unfit) {
-            let run = command(hub, self.inventory, &unfit.failover.action());
-            output::note(&format!(
-                "To fail over by its recovery plan instead, run: {run}"
-            ));
+        let proposer = proposer(hub, self.inventory);
+        if object.kind == Kind::ProtectionGroup {
+            let zone = self.cx.zone_of(object).await?;
+            return failover::named(&zone, proposer, &self.asked, self.real_start()).await;
         }
+        let confirmation = self.real_start().map(|start| start.confirmation);
+        let plan = covering_plan::choose(hub, proposer, &self.asked, confirmation)?;
+        // A run takes a reason, whatever its workloads are.
         if plan.is_none() || self.start.group_flag().is_some() {
             check(hub, &[object], self.start)?;
         }
-        match (object.kind, &plan) {
-            (Kind::RecoveryPlan, _) => return self.run_plan(object).await,
-            (Kind::ProtectionGroup, None) => return self.group_alone(object).await,
-            _ => {}
+        if object.kind == Kind::RecoveryPlan {
+            return self.run_plan(object).await;
         }
-        let ignore_plans = plan.is_none();
-        let intent = Intent::Failover(Asked {
-            ignore_plans,
-            ..self.asked.clone()
-        });
-        let mut proposal = proposer(hub, self.inventory).propose(&intent).await;
-        if let Some(plan) = plan
-            && proposal.blockers.is_empty()
-        {
-            let name = &object.reference;
-            let mut alone = format!("To fail over only {name}, add --ignore-recovery-plans.");
-            if plan.moves_more {
-                alone += " With --yes or -o json, it fails over alone too.";
-            }
-            proposal.steps.push(alone);
-        }
+        let intent = Intent::Failover(plan.unwrap_or_else(|| self.asked.clone()));
+        let proposal = proposer.propose(&intent).await;
         self.submit(&[object], &[proposal]).await
     }
 
     /// What `--from`, `-l` or several names select.
     async fn several(&self, objects: &[&Object]) -> anyhow::Result<()> {
         let hub = &self.cx.hub;
+        let proposer = proposer(hub, self.inventory);
         let ids = Vec::from_iter(objects.iter().map(|object| object.id.clone()));
         let propose = |cx: &propose::Context| site::propose(cx, &ids, &self.asked);
         let is_run = |proposal: &Proposal| is_plan(&proposal.subject);
-        let has_run = self.foresee(propose).iter().any(is_run);
+        let has_run = proposer.foresee(propose).iter().any(is_run);
         // A run takes a reason, whatever its workloads are.
         if !has_run || self.start.group_flag().is_some() || ids.iter().any(|id| is_plan(id)) {
             check(hub, objects, self.start)?;
         }
         match objects {
             [group] if group.kind == Kind::ProtectionGroup && !has_run => {
-                self.group_alone(group).await
+                let zone = self.cx.zone_of(group).await?;
+                failover::alone(&zone, proposer, &self.asked, self.real_start()).await
             }
             _ => {
-                let proposals = proposer(hub, self.inventory).decide(propose).await;
+                let proposals = proposer.decide(propose).await;
                 self.submit(objects, &proposals).await
             }
         }
@@ -345,26 +317,15 @@ impl Request<'_> {
 
     async fn run_plan(&self, plan: &Object) -> anyhow::Result<()> {
         let hub = &self.cx.hub.within(&plan.namespace);
-        let asked = self.foresee(|cx| new_run(cx, &self.asked));
+        let proposer = proposer(hub, self.inventory);
+        let asked = proposer.foresee(|cx| new_run(cx, &self.asked));
         let launch = run::Launch {
             dry_run: self.dry_run,
             confirmation: self.start.confirmation,
             waiting: self.start.waiting,
         };
         let plan = self.inventory.resource::<RecoveryPlan>(plan)?;
-        launch
-            .run(hub, proposer(hub, self.inventory), plan, &asked)
-            .await
-    }
-
-    /// As `pgctl` does it: with the zone manager's preview, and with each VM in the progress.
-    async fn group_alone(&self, group: &Object) -> anyhow::Result<()> {
-        let zone = self.cx.zone_of(group).await?;
-        let proposer = proposer(&zone, self.inventory);
-        if self.dry_run {
-            return preview(&zone, proposer, &self.asked).await;
-        }
-        self.start.fail_over(&zone, proposer, &self.asked).await
+        launch.run(hub, proposer, plan, &asked).await
     }
 
     /// Shows all, asks once, and starts them side by side.
@@ -385,20 +346,11 @@ impl Request<'_> {
             }
             _ => return submit(hub, inventory, proposals, how).await,
         };
-        // A plan runs for this one group. Scripts get what they do without a plan: the manager's preview, or the request.
-        let aside = hub.aside();
-        let outcome = submit(&aside, inventory, proposals, how).await;
-        if self.dry_run {
-            return outcome.and(self.group_alone(group).await);
-        }
-        if matches!(&outcome, Err(error) if Exit::of(error) != Exit::Error) {
-            return outcome;
-        }
-        let poll = async || requested(inventory, &self.cx.poll().await?, &group.id, &run.subject);
-        if let Some(made) = aside.until(start.waiting.timeout, "status", poll).await? {
-            hub.print(&made, "")?;
-        }
-        outcome
+        // A plan runs for this one group.
+        let outcome = submit(&hub.aside(), inventory, proposals, how).await;
+        let (zone, proposer) = (self.cx.zone_of(group).await?, proposer(hub, inventory));
+        let subjects = (&self.asked, run.subject.as_str());
+        failover::after_run(&zone, proposer, subjects, self.real_start(), outcome).await
     }
 }
 
@@ -406,38 +358,10 @@ fn is_plan(id: &str) -> bool {
     matches!(Kind::split_id(id), Some((Kind::RecoveryPlan, ..)))
 }
 
-/// Ends with the request that a plan's run has made for a group; or with the run, if that ends or needs the user first.
-fn requested(
-    before: &Inventory,
-    now: &Inventory,
-    group: &str,
-    plan: &str,
-) -> anyhow::Result<Progress<Option<Value>>> {
-    let newest = |kind: Kind, of: &str, may_be_joined: bool| {
-        let counts = |id: &str| {
-            before
-                .by_id(id)
-                .is_none_or(|old| may_be_joined && !old.ended)
-        };
-        let mut all = now.all().iter().filter(|it| counts(&it.id));
-        all.find(|it| it.kind == kind && it.parent.as_deref() == Some(of))
-    };
-    let run = newest(Kind::RecoveryRun, plan, true);
-    let is_joined = run.is_some_and(|run| before.by_id(&run.id).is_some());
-    let end = match (newest(Kind::FailoverRequest, group, is_joined), run) {
-        (_, None) => Some(None),
-        (Some(request), _) => Some(Some(json!(now.resource::<FailoverRequest>(request)?))),
-        (None, Some(run)) if run.verdict.health == Health::Busy => None,
-        (None, Some(run)) => Some(Some(json!(now.resource::<RecoveryRun>(run)?))),
-    };
-    let lines = Vec::from_iter(
-        run.map(|it| line(&it.reference, &it.verdict.state, None).awaiting(now.work(it))),
-    );
-    Ok(Progress { lines, end })
-}
-
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::super::fixtures::*;
     use super::*;
 
@@ -503,7 +427,14 @@ mod tests {
             let now = inventory(&[all.clone(), new].concat());
             // A repeated command joins the run, and sees it beforehand.
             for before in [&inventory(&all), &now] {
-                let end = requested(before, &now, group, plan).unwrap().end;
+                let end = covering_plan::requested(
+                    &before.board,
+                    &now.resources,
+                    &now.board,
+                    group,
+                    plan,
+                )
+                .end;
                 assert_eq!(
                     end.map(|it| it.unwrap()["kind"].clone()),
                     kind.map(Value::from)

@@ -1,6 +1,6 @@
 //! Shows what `workloads` proposes, asks, sends it, and follows it.
 
-use farshore_client::operations::{Effect, Proposer, Sender, Sent};
+use farshore_client::operations::{Effect, Proposer, Sent};
 use farshore_client::requester;
 use farshore_common::object::{self, text};
 use farshore_common::words;
@@ -11,15 +11,11 @@ use serde_json::{Value, json};
 
 use super::inventory::Inventory;
 use super::progress::{self, reference};
-use crate::cluster::host;
 use crate::commands::options::WaitOptions;
 use crate::commands::session::Hub;
-use crate::commands::spelling;
+use crate::commands::{proposals, spelling};
 use crate::exit::{Exit, advise};
 use crate::output::{self, Confirmation};
-
-/// The field manager of our writes.
-pub const MANAGER: &str = "kubectl-dr";
 
 /// How proposals are submitted.
 pub struct Submission {
@@ -45,12 +41,7 @@ struct Shown<'a> {
 
 /// What makes proposals from this reading of the hub.
 pub fn proposer<'a>(hub: &'a Hub, inventory: &'a Inventory) -> Proposer<'a> {
-    Proposer {
-        hub: &hub.cluster.client,
-        objects: &inventory.resources.objects,
-        board: &inventory.board,
-        now: host::clock().now(),
-    }
+    proposals::proposer(hub, &inventory.resources, &inventory.board)
 }
 
 /// The command of an action, which names its object as `status` does.
@@ -140,37 +131,8 @@ pub async fn submit(
     if let Some(question) = &how.question {
         how.confirmation.ask(question)?;
     }
-
-    let user = requester::name(&hub.cluster.client).await;
-    let sender = Sender {
-        hub: &hub.cluster.client,
-        manager: MANAGER,
-        user: user.as_deref(),
-        now: host::clock().now(),
-    };
-    let (mut written, mut failure) = (Vec::new(), None);
-    for proposal in &ready {
-        let unsent = match sender.send(&proposal.writes).await {
-            Ok(sent) => {
-                written.extend(sent);
-                continue;
-            }
-            Err(unsent) => *unsent,
-        };
-        let advice = format!(
-            "{} may not have been requested, or only in part. Run: {}",
-            inventory.reference(&proposal.subject),
-            hub.command("status")
-        );
-        let error = advise(&hub.failed(unsent.error.into()), &advice);
-        if let Some(earlier) = failure.replace(error) {
-            output::note(&format!("error: {earlier:#}"));
-        }
-        if !how.skips_blocked {
-            break;
-        }
-    }
-    let followed = report(hub, written, how.waiting).await;
+    let (written, failure) = send(hub, inventory, &ready, how.skips_blocked, "status").await;
+    let followed = report(hub, written.concat(), how.waiting).await;
     if let Some(failure) = failure {
         followed.unwrap_or_else(|error| output::note(&format!("error: {error:#}")));
         return Err(failure);
@@ -185,6 +147,42 @@ pub async fn submit(
         output::note(&format!("{} Run: {command}", next.purpose));
     }
     refused(inventory, proposals, "The others were requested")
+}
+
+/// Returns what each proposal has written, and the last failure. The first failure ends it, unless it `skips_failed`.
+/// `check` are the words of the command that shows what was written.
+pub async fn send(
+    hub: &Hub,
+    inventory: &Inventory,
+    ready: &[&Proposal],
+    skips_failed: bool,
+    check: &str,
+) -> (Vec<Vec<Sent>>, Option<anyhow::Error>) {
+    let user = requester::name(&hub.cluster.client).await;
+    let sender = proposals::sender(hub, user.as_deref());
+    let (mut written, mut failure) = (Vec::new(), None);
+    for proposal in ready {
+        let unsent = match sender.send(&proposal.writes).await {
+            Ok(sent) => {
+                written.push(sent);
+                continue;
+            }
+            Err(unsent) => *unsent,
+        };
+        let advice = format!(
+            "{} may not have been requested, or only in part. Run: {}",
+            inventory.reference(&proposal.subject),
+            hub.command(check)
+        );
+        let error = advise(&hub.failed(unsent.error.into()), &advice);
+        if let Some(earlier) = failure.replace(error) {
+            output::note(&format!("error: {earlier:#}"));
+        }
+        if !skips_failed {
+            break;
+        }
+    }
+    (written, failure)
 }
 
 async fn report(hub: &Hub, written: Vec<Sent>, waiting: WaitOptions) -> anyhow::Result<()> {

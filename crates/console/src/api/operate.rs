@@ -7,6 +7,7 @@ use farshore_client::operations::{Proposer, Sender};
 use farshore_common::object::{self, text};
 use farshore_common::words;
 use farshore_workloads::board::objects::id_of;
+use farshore_workloads::board::rows::{Gap, GapCause};
 use farshore_workloads::board::{Board, HubObjects, kind};
 use farshore_workloads::propose::{Intent, Proposal};
 use kube::ResourceExt;
@@ -22,16 +23,18 @@ use crate::live::Snapshot;
 /// How long a request waits for the board to catch up with the hub.
 const CATCH_UP: Duration = Duration::from_secs(2);
 const CATCH_UP_POLL: Duration = Duration::from_millis(50);
+/// How much longer it waits for any board at all.
+const FIRST_BOARD: Duration = Duration::from_secs(8);
 
 /// What a proposal is made from.
 pub enum Known {
     Board(Arc<Snapshot>),
-    /// One object, because the board does not have it.
-    Alone(Box<(HubObjects, Board)>),
+    /// The objects of a board that is behind, with one of them as it is now.
+    Amended(Box<(HubObjects, Board)>),
 }
 
 impl Known {
-    /// The board, once it has the object that the path names as that is now. A failover does not fail for want of the board.
+    /// The board, once it has the object that the path names as that is now. Without any board, all else is unknown.
     pub async fn about<K: Kind + Send + Sync + 'static>(call: &Call) -> Result<(Self, String)> {
         let object: K = call.get().await?;
         let version = |object: &K| object.resource_version()?.parse::<u64>().ok();
@@ -44,16 +47,20 @@ impl Known {
         if let Some(snapshot) = board_when(call, is_current).await {
             return Ok((Self::Board(snapshot), id));
         }
-        let mut objects = HubObjects::default();
-        objects.add(Arc::new(object));
+        let mut objects = match timeout(FIRST_BOARD, call.snapshot()).await {
+            Ok(Ok(snapshot)) => snapshot.objects.clone(),
+            Ok(Err(error)) => unread(error.message),
+            Err(_) => unread("The console is still reading the hub. Try again.".into()),
+        };
+        objects.replace(object);
         let board = Board::of(&objects, call.console.clock.now());
-        Ok((Self::Alone(Box::new((objects, board))), id))
+        Ok((Self::Amended(Box::new((objects, board))), id))
     }
 
     pub fn proposer<'a>(&'a self, call: &'a Call) -> Proposer<'a> {
         let (objects, board) = match self {
             Self::Board(snapshot) => (&snapshot.objects, &snapshot.board),
-            Self::Alone(alone) => (&alone.0, &alone.1),
+            Self::Amended(amended) => (&amended.0, &amended.1),
         };
         Proposer {
             hub: &call.hub().client,
@@ -62,6 +69,19 @@ impl Known {
             now: call.console.clock.now(),
         }
     }
+}
+
+/// A hub of which nothing is known. An unplanned failover still starts, and a planned one is refused with this message.
+fn unread(message: String) -> HubObjects {
+    let gap = Gap {
+        id: "Unreachable".into(),
+        cause: GapCause::Unreachable,
+        message,
+    };
+    let mut objects = HubObjects::default();
+    objects.plan_gaps.push(gap.clone());
+    objects.gaps.push(gap);
+    objects
 }
 
 /// As [`send_now`], and returns once the board lists the operation that it has begun. So the caller's next request finds that.
@@ -96,17 +116,22 @@ async fn board_when(call: &Call, is_current: impl Fn(&Snapshot) -> bool) -> Opti
     timeout(CATCH_UP, current).await.ok()?
 }
 
+/// `user` is recorded with each request that begins an operation.
+pub fn sender<'a>(call: &'a Call, user: Option<&'a str>) -> Sender<'a> {
+    Sender {
+        hub: &call.hub().client,
+        manager: NAME,
+        user,
+        now: call.console.clock.now(),
+    }
+}
+
 /// Fails with the first blocker, if there is one.
 pub async fn send_now(call: &Call, proposal: Proposal) -> Result<Written> {
     if let Some(blocker) = proposal.blockers.into_iter().next() {
         return Err(blocker.into());
     }
-    let sender = Sender {
-        hub: &call.hub().client,
-        manager: NAME,
-        user: Some(&call.hub().user),
-        now: call.console.clock.now(),
-    };
+    let sender = sender(call, Some(&call.hub().user));
     match sender.send(&proposal.writes).await {
         Ok(sent) => Ok(sent.into_iter().map(|sent| sent.object).collect()),
         Err(unsent) if unsent.sent.is_empty() => Err(hub::may_have_arrived(unsent.error)),

@@ -1,7 +1,6 @@
 //! Protecting VMs, and managing groups.
 
 use farshore_client::dependents;
-use farshore_client::operations::Sender;
 use farshore_client::protect::{prepare_unprotect, propose_unprotect};
 use farshore_site_recovery_api::protection_group::{DesiredState, GroupMember};
 use farshore_site_recovery_api::protection_request::SyncMode;
@@ -19,7 +18,6 @@ use super::endpoints::Written;
 use super::fleet::{create_requests, request_options, survey};
 use super::plan::Plan;
 use super::{Call, operate};
-use crate::NAME;
 use crate::error::{ApiError, Result};
 
 /// A VM to protect.
@@ -129,12 +127,7 @@ pub async fn plan_unprotection(call: Call, asked: Unprotection) -> Result<Plan> 
 
 pub async fn unprotect_with(call: Call, asked: Unprotection) -> Result<Written> {
     let (intent, zone) = (asked.intent(&call).await?, survey::zone(&call).await?);
-    let sender = Sender {
-        hub: &call.hub().client,
-        manager: NAME,
-        user: None,
-        now: call.console.clock.now(),
-    };
+    let sender = operate::sender(&call, None);
     let deletion = prepare_unprotect(sender, &zone, &intent).await?;
     operate::send(&call, deletion).await
 }

@@ -71,6 +71,17 @@ impl HubObjects {
         kind.sorted.take();
     }
 
+    /// Adds an object in place of its earlier version.
+    pub fn replace<K: Resource + Send + Sync + 'static>(&mut self, object: K) {
+        let object: Object = Arc::new(object);
+        if let Some(kind) = self.kinds.get_mut(&TypeId::of::<K>()) {
+            let path = namespace_and_name::<K>(&object);
+            kind.objects
+                .retain(|other| namespace_and_name::<K>(other) != path);
+        }
+        self.add(object);
+    }
+
     /// The progress of the object with this id. None if its kind reports none.
     pub fn work(&self, id: &str) -> Option<Work> {
         (self.by_id::<ProtectionRequest>(id).map(Work::of))
@@ -142,6 +153,18 @@ mod tests {
         lease.metadata.namespace = Some(namespace.into());
         lease.metadata.name = Some(name.into());
         Arc::new(lease)
+    }
+
+    #[test]
+    fn a_newer_version_replaces_only_its_own_object() {
+        let mut objects = HubObjects::default();
+        objects.add(lease("a", "x"));
+        objects.add(lease("b", "x"));
+        let mut newer = objects.find::<Lease>("a", "x").unwrap().clone();
+        newer.metadata.resource_version = Some("2".into());
+        objects.replace(newer.clone());
+        assert_eq!(objects.find::<Lease>("a", "x"), Some(&newer));
+        assert_eq!(objects.all::<Lease>().count(), 2);
     }
 
     #[test]

@@ -68,20 +68,25 @@ pub(super) fn all(objects: &HubObjects, board: &Board) -> Vec<Outage> {
 }
 
 /// The runs that take the workloads of recovery plans off a cluster, whether or not that is lost.
-pub fn runs_from(objects: &HubObjects, board: &Board, cluster: &str, mode: Mode) -> Vec<Recovery> {
+pub fn runs_from(
+    objects: &HubObjects,
+    board: &Board,
+    cluster: &str,
+    unplanned: bool,
+) -> Vec<Recovery> {
     let mut there = board.subjects();
     there.retain(|subject| subject.active_cluster.as_deref() == Some(cluster));
     let left = there.into_iter().map(|it| (&*it.id, it)).collect();
-    let mut runs = Loss {
+    let mut loss = Loss {
         board,
-        mode,
+        unplanned,
         cluster,
         left,
-    }
-    .of_plans(objects);
+    };
+    let mut runs = loss.of_plans(objects);
     // What only may be in a plan must not be left to it.
     for plan in objects.all::<RecoveryPlan>() {
-        let known = plans::covered(objects, plan, mode);
+        let known = plans::covered(objects, plan, loss.mode(plan));
         for run in runs.iter_mut().filter(|run| run.id == id_of(plan)) {
             run.workloads.retain(|id| known.contains(id));
         }
@@ -100,7 +105,7 @@ pub fn without_plan(board: &Board, cluster: &str, run: &Recovery) -> Vec<Recover
 
 struct Loss<'a> {
     board: &'a Board,
-    mode: Mode,
+    unplanned: bool,
     cluster: &'a str,
     /// What was active on the cluster, and is in no recovery yet.
     left: BTreeMap<&'a str, &'a Subject>,
@@ -118,10 +123,16 @@ impl<'a> Loss<'a> {
         let affected = board.subjects().into_iter().filter(is_affected);
         Self {
             board,
-            mode: Mode::Unplanned,
+            unplanned: true,
             cluster,
             left: affected.map(|subject| (&*subject.id, subject)).collect(),
         }
+    }
+
+    /// The mode of the plan's run away from the cluster.
+    fn mode(&self, plan: &RecoveryPlan) -> Mode {
+        let (_, target) = plan.spec.pair(self.cluster);
+        plans::failover_mode(plan, &target.name, self.unplanned)
     }
 
     fn recoveries(mut self, objects: &HubObjects) -> Vec<Recovery> {
@@ -187,7 +198,7 @@ impl<'a> Loss<'a> {
 
     fn covered_by(&self, objects: &HubObjects, plan: &RecoveryPlan) -> BTreeSet<&'a str> {
         let mut covered = BTreeSet::new();
-        for step in plans::steps_in(plan, self.mode) {
+        for step in plans::steps_in(plan, self.mode(plan)) {
             let named = plans::workloads(objects, step);
             // Any instance of its namespace may be in a group that this user cannot read.
             let unread = (step.disaster_group.as_ref()).filter(|at| {

@@ -260,6 +260,15 @@ pub(super) fn steps_in(plan: &RecoveryPlan, mode: Mode) -> impl Iterator<Item = 
     plan.spec.steps.iter().filter(move |step| is_in(step, mode))
 }
 
+/// The mode of the run that fails a plan over to `target`, however the user has spelled that.
+pub fn failover_mode(plan: &RecoveryPlan, target: &str, unplanned: bool) -> Mode {
+    if unplanned {
+        Mode::Unplanned
+    } else {
+        plan.spec.planned_mode(target)
+    }
+}
+
 /// The ids of what a run of this mode fails over.
 pub fn covered(objects: &HubObjects, plan: &RecoveryPlan, mode: Mode) -> Vec<String> {
     steps_in(plan, mode)

@@ -56,10 +56,8 @@ pub(super) fn find<'a>(objects: &HubObjects, plan: &'a RecoveryPlan) -> Option<U
         || last.is_some_and(|run| is_here(run) && run.spec.mode == Mode::Unplanned)
     {
         Mode::Unplanned
-    } else if *site == plan.spec.primary.name {
-        Mode::Failback
     } else {
-        Mode::Planned
+        plan.spec.planned_mode(site)
     };
     let mut steps = plan.spec.steps.iter().filter(|step| is_in(step, mode));
     let has_own_effects = steps.any(|step| step.dns.is_some() || step.job.is_some());

@@ -74,6 +74,8 @@ impl Offer {
             unplanned,
             force: false,
             vms: Vec::new(),
+            failback: false,
+            ignore_plans: false,
         };
         Self::new(label, id, action)
     }

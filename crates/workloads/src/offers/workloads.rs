@@ -172,6 +172,8 @@ impl State<'_> {
             unplanned: is_source_lost,
             force: false,
             vms: Vec::from_iter((!is_only_member).then(|| vm.vm.clone())),
+            failback: false,
+            ignore_plans: false,
         };
         let label = if is_only_member {
             "Fail over"

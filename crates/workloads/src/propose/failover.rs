@@ -12,29 +12,27 @@ use farshore_testudo_api::operation::OperationType;
 use super::run::{self, NewRun};
 pub use super::workload::Failover;
 use super::workload::instance::{self, Operate};
-use super::workload::{self, family, kind_of, lost_source};
+use super::workload::{self, family, kind_of, lost_source, unknown_source};
 use super::{Blocker, BlockerKind, Context, Proposal};
 use crate::board::kind::Kind;
 use crate::board::objects::id_of;
-use crate::board::plans::covered;
+use crate::board::plans::{covered, failover_mode};
 use crate::board::rows::Engine;
 
-/// The plan that replaces the failover of a workload.
+/// A plan whose run would fail a workload over.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CoveringPlan {
     /// The same failover, of the plan.
     pub failover: Failover,
-    /// Whether it also fails over workloads that were not asked for. A tool then sends it only after its user has seen that.
-    pub moves_more: bool,
+    /// The ids of what it also fails over, and was not asked for.
+    pub others: Vec<String>,
 }
 
-pub(super) fn mode(asked: &Failover) -> Mode {
-    if asked.unplanned {
-        Mode::Unplanned
-    } else if asked.failback {
-        Mode::Failback
-    } else {
-        Mode::Planned
+impl CoveringPlan {
+    /// Whether it runs in place of the workload's failover. Otherwise a tool only offers it: nothing fails over that the user
+    /// has not asked for, and a plan's checks cannot be skipped.
+    pub fn replaces_workload(&self) -> bool {
+        self.others.is_empty() && !self.failover.skip_preview
     }
 }
 
@@ -66,26 +64,22 @@ pub fn covering_plan(cx: &Context, asked: &Failover) -> Option<CoveringPlan> {
         if has_had_its_run(cx, asked, &id_of(plan)) {
             continue;
         }
-        let is_home = plan.spec.primary.name == target;
+        let mode = failover_mode(plan, &target, asked.unplanned);
         let failover = Failover {
             id: id_of(plan),
             to: Some(target.clone()),
-            // Only a failback gives an instance the standby that it needs to return. The console's has no force.
-            failback: is_home && !asked.unplanned && (asked.failback || !asked.force),
+            failback: mode == Mode::Failback,
             ..asked.clone()
         };
-        let mut leaving = covered(cx.objects, plan, mode(&failover));
+        let mut leaving = covered(cx.objects, plan, mode);
         leaving.retain(leaves);
         let has_all = own.iter().all(|id| leaving.contains(id) || !leaves(id));
-        if (is_home || plan.spec.recovery.name == target) && has_all && own.iter().any(leaves) {
-            let moves_more = leaving.iter().any(|id| !own.contains(id));
-            found.push((
-                leaving.len(),
-                CoveringPlan {
-                    failover,
-                    moves_more,
-                },
-            ));
+        let has_target = plan.spec.pair(&target).0.name == target;
+        if has_target && has_all && own.iter().any(leaves) {
+            let count = leaving.len();
+            let mut others = leaving;
+            others.retain(|id| !own.contains(id));
+            found.push((count, CoveringPlan { failover, others }));
         }
     }
     // As after the loss of a site, the plan that covers the most comes first.
@@ -97,15 +91,25 @@ pub(super) fn propose(cx: &Context, asked: &Failover) -> Proposal {
     if kind_of(&asked.id) == Some(Kind::RecoveryPlan) {
         return of_plan(cx, asked);
     }
-    let Some(plan) = covering_plan(cx, asked) else {
-        let mut proposal = alone(cx, asked);
-        if asked.unplanned && !proposal.writes.is_empty() {
-            proposal
-                .warnings
-                .push(split_brain_warning(cx, std::slice::from_ref(asked)));
-        }
-        return proposal;
-    };
+    match covering_plan(cx, asked) {
+        Some(plan) if plan.replaces_workload() => by_plan(cx, asked, &plan),
+        _ => without_plan(cx, asked),
+    }
+}
+
+/// The failover of one workload by its own engine, with a warning for each plan that it bypasses.
+pub fn without_plan(cx: &Context, asked: &Failover) -> Proposal {
+    let mut proposal = alone(cx, asked);
+    if asked.unplanned && !proposal.writes.is_empty() {
+        proposal
+            .warnings
+            .push(split_brain_warning(cx, std::slice::from_ref(asked)));
+    }
+    proposal
+}
+
+/// The run of the plan that covers the workload.
+pub(super) fn by_plan(cx: &Context, asked: &Failover, plan: &CoveringPlan) -> Proposal {
     let mut proposal = instead_of_workloads(cx, &plan.failover);
     let (name, plan) = (cx.reference(&asked.id), cx.reference(&plan.failover.id));
     proposal.steps.insert(
@@ -115,35 +119,58 @@ pub(super) fn propose(cx: &Context, asked: &Failover) -> Proposal {
     proposal
 }
 
+/// The site that the failover of a plan goes to.
+fn target_of_plan(cx: &Context, plan: &RecoveryPlan, asked: &Failover) -> String {
+    if let Some(to) = &asked.to {
+        return to.clone();
+    }
+    if asked.failback {
+        return plan.spec.primary.name.clone();
+    }
+    // Once a run has brought the workloads over, the plan's standby is the site that they have left.
+    let is_alike = |mode: Mode| {
+        if asked.unplanned {
+            mode == Mode::Unplanned
+        } else {
+            mode.is_planned()
+        }
+    };
+    let mut runs = cx.board.runs.iter();
+    let open = runs.find(|run| run.plan == asked.id && !run.ended && is_alike(run.mode));
+    let standby = || plan.status.as_ref()?.target_cluster.clone();
+    open.and_then(|run| run.target_cluster.clone())
+        .or_else(standby)
+        .unwrap_or_else(|| plan.spec.recovery.name.clone())
+}
+
 /// The run that the failover of a plan stands for.
 pub fn new_run(cx: &Context, asked: &Failover) -> NewRun {
-    let row = cx.board.plans.iter().find(|row| row.id == asked.id);
-    let mut to = asked.to.clone();
-    if to.is_none() && !asked.failback {
-        // Once a run has brought the workloads over, the plan's standby is the site that they have left.
-        let mut runs = cx.board.runs.iter();
-        let open = runs.find(|run| run.plan == asked.id && !run.ended && run.mode == mode(asked));
-        let open = open.and_then(|run| run.target_cluster.clone());
-        to = open.or_else(|| row?.target_cluster.clone());
-    }
+    let Some(plan) = cx.objects.by_id::<RecoveryPlan>(&asked.id) else {
+        // Its preview reports that the plan is missing.
+        return NewRun::new(&asked.id, Mode::Planned);
+    };
+    let target = target_of_plan(cx, plan, asked);
+    let mode = failover_mode(plan, &target, asked.unplanned);
     NewRun {
-        to,
+        to: Some(target),
         force: asked.force,
         reason: asked.reason.clone(),
         generation: asked.plan_generation,
         skip_preview: asked.skip_preview,
         detailed: asked.detailed,
-        ..NewRun::new(&asked.id, mode(asked))
+        ..NewRun::new(&asked.id, mode)
     }
 }
 
+/// The warning about the options that a run does not pass on.
+pub fn unused_by_plan(asked: &Failover) -> Option<String> {
+    (asked.queue || asked.timeout_seconds.is_some())
+        .then(|| "Queueing and the timeout do not apply to a plan's workloads.".into())
+}
+
 fn of_plan(cx: &Context, asked: &Failover) -> Proposal {
-    let new = new_run(cx, asked);
-    let mut proposal = run::propose(cx, &new);
-    if asked.queue || asked.timeout_seconds.is_some() {
-        let warning = "Queueing and the timeout do not apply to a plan's workloads.";
-        proposal.warnings.push(warning.into());
-    }
+    let mut proposal = run::propose(cx, &new_run(cx, asked));
+    proposal.warnings.extend(unused_by_plan(asked));
     proposal
 }
 
@@ -176,9 +203,8 @@ pub(super) fn alone(cx: &Context, asked: &Failover) -> Proposal {
         proposal.overrule_forecasts();
     }
     if !proposal.writes.is_empty() {
-        proposal
-            .warnings
-            .extend(bypassed_plans(cx, &family(cx, &asked.id), mode(asked)));
+        proposal.blockers.extend(unknown_source(cx, asked));
+        proposal.warnings.extend(bypassed_by(cx, asked, &target));
     }
     proposal
 }
@@ -193,17 +219,18 @@ pub(super) fn operate(cx: &Context, asked: &Operate) -> Proposal {
         unplanned: asked.force,
         ..Failover::default()
     };
-    if asked.what == OperationType::Failover
-        && let Ok(target) = workload::target(cx, &failover)
-        && let Some(blocker) = lost_source(cx, &failover, Some(&target))
-    {
-        return needs_unplanned(cx, &failover, &target, blocker);
+    let target = workload::target(cx, &failover).unwrap_or_default();
+    if asked.what == OperationType::Failover {
+        if let Some(blocker) = lost_source(cx, &failover, Some(&target)) {
+            return needs_unplanned(cx, &failover, &target, blocker);
+        }
+        proposal.blockers.extend(unknown_source(cx, &failover));
     }
     check_admission(cx, &mut proposal);
     if matches!(asked.what, OperationType::Failover | OperationType::Undo) {
         proposal
             .warnings
-            .extend(bypassed_plans(cx, &family(cx, &asked.id), mode(&failover)));
+            .extend(bypassed_by(cx, &failover, &target));
     }
     proposal
 }
@@ -260,15 +287,22 @@ pub(super) fn split_brain_warning(cx: &Context, all: &[Failover]) -> String {
     )
 }
 
-/// A warning for each plan that covers some of these workloads, with what is skipped without it.
-pub fn bypassed_plans(cx: &Context, ids: &[String], mode: Mode) -> Vec<String> {
-    let verb = if mode == Mode::Restore {
-        "restores"
-    } else {
-        "fails over"
-    };
+fn bypassed_by(cx: &Context, asked: &Failover, target: &str) -> Vec<String> {
+    let mode = |plan: &RecoveryPlan| failover_mode(plan, target, asked.unplanned);
+    bypassed_plans(cx, &family(cx, &asked.id), "fails over", mode)
+}
+
+/// A warning for each plan that covers some of these workloads, with what is skipped without it. `mode_of` gives the mode of
+/// the run that would do the same.
+pub(super) fn bypassed_plans(
+    cx: &Context,
+    ids: &[String],
+    verb: &str,
+    mode_of: impl Fn(&RecoveryPlan) -> Mode,
+) -> Vec<String> {
     let mut warnings = Vec::new();
     for plan in cx.objects.all::<RecoveryPlan>() {
+        let mode = mode_of(plan);
         let mut own = covered(cx.objects, plan, mode);
         own.retain(|id| ids.contains(id));
         if own.is_empty() {

@@ -1,6 +1,7 @@
 //! The intent behind an action that the console offers, and what its dialog may change.
 
 use farshore_plan_api::RecoveryPlan;
+use farshore_plan_api::plan::Mode;
 use farshore_testudo_api::operation::OperationType;
 
 use super::failover::{self, Failover};
@@ -60,6 +61,8 @@ pub fn resolve(cx: &Context, chosen: &Chosen) -> Result<Resolved, Blocker> {
             unplanned,
             force,
             vms,
+            failback,
+            ignore_plans,
         } => {
             let vms = vms.iter().map(|vm| parse_vm(vm)).collect::<Result<_, _>>();
             let vms =
@@ -72,6 +75,8 @@ pub fn resolve(cx: &Context, chosen: &Chosen) -> Result<Resolved, Blocker> {
                     unplanned,
                     force,
                     vms,
+                    failback,
+                    ignore_plans: ignore_plans || chosen.ignore_plans,
                     ..plain
                 },
             ))
@@ -110,11 +115,15 @@ pub fn resolve(cx: &Context, chosen: &Chosen) -> Result<Resolved, Blocker> {
 
 fn of_failover(cx: &Context, asked: Failover) -> Resolved {
     use ActionOption::{Force, Lossless, Queue, Reason, Unplanned};
-    let (proposal, covering) = (
-        failover::propose(cx, &asked),
-        failover::covering_plan(cx, &asked),
-    );
-    let moves_more = covering.as_ref().is_some_and(|plan| plan.moves_more);
+    // The dialog shows a plan that fails over more, and then requests the plan's own action.
+    let covering = failover::covering_plan(cx, &asked);
+    let proposal = match &covering {
+        Some(plan) => failover::by_plan(cx, &asked, plan),
+        None => failover::propose(cx, &asked),
+    };
+    let moves_more = covering
+        .as_ref()
+        .is_some_and(|plan| !plan.others.is_empty());
     let asked = match covering {
         Some(plan) => plan.failover,
         None => Failover {
@@ -133,6 +142,9 @@ fn of_failover(cx: &Context, asked: Failover) -> Resolved {
     let verb = match kind {
         _ if asked.unplanned => "Fail over",
         Some(Kind::Drpc) => "Relocate",
+        Some(Kind::RecoveryPlan) if failover::new_run(cx, &asked).mode == Mode::Failback => {
+            "Fail back"
+        }
         _ if asked.failback => "Fail back",
         _ => "Fail over",
     };

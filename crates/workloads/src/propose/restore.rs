@@ -141,7 +141,7 @@ fn fill(
         proposal.next = Some(list.because(undo));
     }
     if way == Way::Replace {
-        proposal.dependents = bypassed_plans(cx, &[id.into()], Mode::Restore);
+        proposal.dependents = bypassed_plans(cx, &[id.into()], "restores", |_| Mode::Restore);
     }
     Ok(question)
 }

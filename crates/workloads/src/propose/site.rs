@@ -9,17 +9,15 @@ use super::workload::{family, kind_of};
 use super::{Blocker, Context, Proposal};
 use crate::board::kind::Kind;
 use crate::board::outages::{Recovery, runs_from};
-use crate::board::plans::covered;
+use crate::board::plans::{covered, failover_mode};
 
 /// The runs of the plans whose workloads are all among `ids`, and then the other workloads. `asked.id` is not read.
 pub fn propose(cx: &Context, ids: &[String], asked: &Failover) -> Vec<Proposal> {
     let mut ids = ids.to_vec();
-    let mut all = Vec::new();
-    for run in take_runs(cx, &mut ids, asked) {
-        all.push(of_run(cx, &run, asked));
-    }
+    let runs = take_runs(cx, &mut ids, asked);
+    let mut all = Vec::from_iter(runs.iter().map(|run| of_run(cx, run, asked)));
     let is_warned = all.iter().any(|run| !run.writes.is_empty());
-    let split = split_groups(cx, &mut ids, &all, asked);
+    let split = split_groups(cx, &mut ids, &runs, asked);
     let (ids, overlapping) = without_members(cx, ids);
     let each = Vec::from_iter(ids.into_iter().map(|id| Failover {
         id,
@@ -81,12 +79,7 @@ fn take_runs(cx: &Context, ids: &mut Vec<String>, asked: &Failover) -> Vec<Recov
     };
     let mut runs = Vec::new();
     for source in sources {
-        runs.extend(runs_from(
-            cx.objects,
-            cx.board,
-            source,
-            failover::mode(asked),
-        ));
+        runs.extend(runs_from(cx.objects, cx.board, source, asked.unplanned));
     }
     runs.retain(|run| {
         run.workloads.iter().all(|id| selected.contains(id))
@@ -127,14 +120,17 @@ fn of_run(cx: &Context, run: &Recovery, asked: &Failover) -> Proposal {
 fn split_groups(
     cx: &Context,
     ids: &mut Vec<String>,
-    runs: &[Proposal],
+    runs: &[Recovery],
     asked: &Failover,
 ) -> Vec<(String, String)> {
-    let plans = runs
-        .iter()
-        .filter_map(|run| cx.objects.by_id::<RecoveryPlan>(&run.subject));
-    let taken =
-        Vec::from_iter(plans.flat_map(|plan| covered(cx.objects, plan, failover::mode(asked))));
+    let mut taken = Vec::new();
+    for run in runs {
+        let plan = cx.objects.by_id::<RecoveryPlan>(&run.id);
+        if let Some((plan, target)) = plan.zip(run.target_cluster.as_deref()) {
+            let mode = failover_mode(plan, target, asked.unplanned);
+            taken.extend(covered(cx.objects, plan, mode));
+        }
+    }
     let is_split = |id: &mut String| {
         kind_of(id) == Some(Kind::DisasterGroup)
             && family(cx, id).iter().any(|member| taken.contains(member))

@@ -11,9 +11,10 @@ use farshore_site_recovery_api::conditions::failover::TARGET_INCONSISTENT;
 use farshore_site_recovery_api::failover_request::plan::{ENDS, WAITS, WHOLE};
 use farshore_testudo_api::operation::OperationType;
 use farshore_workloads::action::Action;
-use farshore_workloads::board::rows::Engine;
+use farshore_workloads::board::rows::{Engine, Gap, GapCause};
 use farshore_workloads::board::{Board, Health, HubObjects};
 use farshore_workloads::propose::failover::{Failover, covering_plan};
+use farshore_workloads::propose::offered::{self, Chosen};
 use farshore_workloads::propose::request::{self, Existing};
 use farshore_workloads::propose::run::engines;
 use farshore_workloads::propose::workload::instance::Operate;
@@ -26,6 +27,7 @@ use crate::healthy::*;
 
 const GROUP: &str = "protectiongroups/dr-metro/shop";
 const SHOP: &str = "disasterinstances/disaster-system/shop";
+const WIKI: &str = "disasterinstances/disaster-system/wiki";
 const LEVELS: &str = "disastergroups/disaster-system/shop";
 const PAY: &str = "drplacementcontrols/pay/pay";
 const PLAN: &str = "recoveryplans/dr-plans/night";
@@ -45,11 +47,15 @@ fn hub(manifests: &[Value]) -> HubObjects {
 
 /// Every dry run is answered with these warnings.
 fn decide<T>(manifests: &[Value], warnings: &[&str], decide: impl Fn(&Context) -> T) -> T {
-    let (objects, now) = (hub(manifests), TIME.parse().unwrap());
-    let (board, mut answers) = (Board::of(&objects, now), Answers::default());
+    decide_on(&hub(manifests), warnings, decide)
+}
+
+fn decide_on<T>(objects: &HubObjects, warnings: &[&str], decide: impl Fn(&Context) -> T) -> T {
+    let now = TIME.parse().unwrap();
+    let (board, mut answers) = (Board::of(objects, now), Answers::default());
     loop {
         let decision = decide(&Context {
-            objects: &objects,
+            objects,
             board: &board,
             answers: &answers,
             now,
@@ -203,11 +209,8 @@ fn a_workload_fails_over_by_its_plan_unless_the_user_chooses_otherwise() {
     ];
     let covering =
         |all: &[Value], asked: Failover| decide(all, &[], |cx| covering_plan(cx, &asked));
-    assert!(!covering(&all, planned(SHOP)).unwrap().moves_more);
-    assert_eq!(
-        covering(&all, planned("disasterinstances/disaster-system/wiki")),
-        None
-    );
+    assert!(covering(&all, planned(SHOP)).unwrap().replaces_workload());
+    assert_eq!(covering(&all, planned(WIKI)), None);
     let run = proposed(&all, unplanned(SHOP));
     assert_eq!(
         (&*run.subject, &written(&run)["spec"]["mode"]),
@@ -217,14 +220,9 @@ fn a_workload_fails_over_by_its_plan_unless_the_user_chooses_otherwise() {
     let steps = all[3]["spec"]["steps"].as_array_mut().unwrap();
     steps.push(json!({"name": "wiki", "disasterInstance": {"namespace": "disaster-system", "name": "wiki"}}));
     steps.push(json!({"name": "name", "dns": {"name": "shop.example.com", "targets": {"east": ["192.0.2.1"], "west": ["192.0.2.2"]}}}));
-    assert!(covering(&all, planned(SHOP)).unwrap().moves_more);
-    let alone = proposed(
-        &all,
-        Failover {
-            ignore_plans: true,
-            ..planned(SHOP)
-        },
-    );
+    // It would fail over more than was named, so it is only offered.
+    assert_eq!(covering(&all, planned(SHOP)).unwrap().others, [WIKI]);
+    let alone = proposed(&all, planned(SHOP));
     assert_eq!(written(&alone)["kind"], "DisasterOperation");
     let warnings = alone.warnings.concat();
     assert!(
@@ -239,6 +237,147 @@ fn a_workload_fails_over_by_its_plan_unless_the_user_chooses_otherwise() {
         all[1]["status"]["secondaryCluster"],
     ) = (json!("west"), json!("east"));
     assert!(covering(&all, planned(SHOP)).unwrap().failover.failback);
+}
+
+/// Both instances are on west, and the plan returns the second only in a failback.
+fn failed_over() -> Vec<Value> {
+    let mut all = vec![
+        config(),
+        instance("shop"),
+        instance("wiki"),
+        plan("night", "shop"),
+    ];
+    for instance in &mut all[1..3] {
+        instance["status"]["primaryCluster"] = json!("west");
+        instance["status"]["secondaryCluster"] = json!("east");
+    }
+    let wiki = json!({"name": "wiki", "modes": ["Failback"], "disasterInstance": {"namespace": "disaster-system", "name": "wiki"}});
+    all[3]["spec"]["steps"].as_array_mut().unwrap().push(wiki);
+    all[3]["status"]["targetCluster"] = json!("east");
+    all
+}
+
+fn mode_and_target(proposal: &Proposal) -> Value {
+    let spec = &proposal.writes[0].object()["spec"];
+    json!([spec["mode"], spec["targetCluster"]])
+}
+
+#[test]
+fn a_planned_run_to_the_primary_site_is_a_failback_however_it_is_spelled() {
+    let (all, failback) = (failed_over(), json!(["Failback", "east"]));
+    let with_force = |id: &str| Failover {
+        force: true,
+        ..planned(id)
+    };
+    for (asked, expected) in [
+        (planned(PLAN), &failback),
+        (to("east", planned(PLAN)), &failback),
+        (with_force(PLAN), &failback),
+        (to("west", planned(PLAN)), &json!(["Planned", "west"])),
+        (unplanned(PLAN), &json!(["Unplanned", "east"])),
+    ] {
+        let found = mode_and_target(&proposed(&all, asked.clone()));
+        assert_eq!(&found, expected, "{asked:?}");
+    }
+    for from in [None, Some("west".to_owned())] {
+        let asked = Failover {
+            from,
+            ..planned("")
+        };
+        let ids = [SHOP, WIKI].map(String::from);
+        let runs = decide(&all, &[], |cx| site::propose(cx, &ids, &asked));
+        assert_eq!(
+            Value::from_iter(runs.iter().map(mode_and_target)),
+            json!([failback])
+        );
+    }
+    let covering = decide(&all, &[], |cx| covering_plan(cx, &with_force(SHOP)));
+    assert_eq!(covering.unwrap().others, [WIKI]);
+    let alone = proposed(&all, planned(WIKI)).warnings.concat();
+    assert!(alone.contains("Jobs of plan/night"), "{alone}");
+}
+
+#[test]
+fn an_option_in_the_console_does_not_turn_a_failback_around() {
+    // The plan is only to be finished on east, so its standby is west.
+    let all = [config(), instance("shop"), plan("night", "shop")];
+    for (unplanned, mode) in [(false, "Failback"), (true, "Unplanned")] {
+        let action = json!({"verb": "failover", "id": PLAN, "to": null, "failback": true, "unplanned": unplanned, "force": true, "vms": []});
+        let mut chosen = Chosen {
+            action: serde_json::from_value(action).unwrap(),
+            ignore_plans: false,
+            queue: false,
+            lossless: None,
+            reason: None,
+            plan_generation: None,
+        };
+        // The dialog requests the action of its preview.
+        for _ in ["preview", "request"] {
+            let resolved = decide(&all, &[], |cx| offered::resolve(cx, &chosen)).unwrap();
+            assert_eq!(mode_and_target(&resolved.proposal), json!([mode, "east"]));
+            chosen.action = resolved.action;
+        }
+    }
+}
+
+#[test]
+fn the_advice_to_fail_over_unplanned_skips_the_plan_only_if_the_user_has() {
+    let all = [config_without("east"), instance("shop")];
+    for ignore_plans in [true, false] {
+        let asked = Failover {
+            ignore_plans,
+            ..planned(SHOP)
+        };
+        let advice = proposed(&all, asked).blockers.remove(0).action.unwrap();
+        assert!(
+            matches!(*advice, Action::Failover { unplanned: true, ignore_plans: kept, .. } if kept == ignore_plans),
+            "{advice:?}"
+        );
+    }
+}
+
+#[test]
+fn without_a_current_board_only_an_unplanned_failover_starts() {
+    let mut objects = hub(&[instance("shop")]);
+    objects.gaps.push(Gap {
+        id: "Unreachable".into(),
+        cause: GapCause::Unreachable,
+        message: "Try again.".into(),
+    });
+    let operation = |force| Operate {
+        force,
+        ..Operate::new(SHOP, OperationType::Failover)
+    };
+    for (intent, expected) in [
+        (
+            Intent::Operate(operation(false)),
+            Some(BlockerKind::Unavailable),
+        ),
+        (
+            Intent::Failover(planned(SHOP)),
+            Some(BlockerKind::Unavailable),
+        ),
+        (Intent::Operate(operation(true)), None),
+        (Intent::Failover(unplanned(SHOP)), None),
+    ] {
+        let mut proposal = decide_on(&objects, &[], |cx| propose(cx, &intent));
+        proposal.overrule_forecasts();
+        let found = proposal.blockers.first().map(|blocker| blocker.kind);
+        assert_eq!(found, expected, "{intent:?}");
+    }
+}
+
+#[test]
+fn unprotecting_names_the_data_at_risk() {
+    let all = [config(), instance("shop"), policy(), drpc("pay")];
+    for (id, expected) in [
+        (SHOP, "all later writes"),
+        (PAY, "all data that has no backup"),
+    ] {
+        let intent = Intent::Unprotect(id.into());
+        let risks = decide(&all, &[], |cx| propose(cx, &intent)).data_at_risk;
+        assert!(risks.concat().contains(expected), "{risks:?}");
+    }
 }
 
 #[test]

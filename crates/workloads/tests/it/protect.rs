@@ -292,7 +292,11 @@ fn a_member_is_unprotected_only_by_retiring_it_and_a_lost_site_is_named() {
             && plain.warnings.is_empty()
     );
 
-    asked.retires = true;
+    assert!(plain.data_at_risk[0].contains("all data that has no backup"));
+    asked.keeps_standby = true;
+    assert!(asked.propose(&zone(true), &groups).data_at_risk[0].contains("all later writes"));
+
+    (asked.keeps_standby, asked.retires) = (false, true);
     let retired = asked.propose(&zone(false), &groups);
     assert!(retired.blockers.is_empty() && retired.warnings[0].contains("west is unreachable"));
     let [Write::Patch(group), Write::Patch(_), Write::Delete(_)] = &retired.writes[..] else {

@@ -11,6 +11,7 @@ use farshore_plan_api::run::{Phase, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_workloads::board::objects::id_of;
 use farshore_workloads::board::runs::waiting_steps;
+use farshore_workloads::propose::Proposal;
 use farshore_workloads::propose::run::{self, NewRun};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -216,24 +217,7 @@ impl Launch {
         plan: &RecoveryPlan,
         asked: &NewRun,
     ) -> anyhow::Result<()> {
-        let (preview, proposal) = proposer.decide(|cx| run::preview(cx, asked)).await;
-        let Some(preview) = preview else {
-            return Err(proposals::refusal(hub, &proposal.blockers));
-        };
-        let text = report::preview(plan, &preview, hub.is_brief() && !self.dry_run);
-        if self.dry_run {
-            hub.print(&preview, &text)?;
-        } else {
-            output::note(&hub.in_context(&text));
-        }
-        let checks = Vec::from_iter(preview.checks.iter().map(run::check_line));
-        let mut warnings = proposal.warnings.clone();
-        warnings.retain(|warning| !checks.contains(warning) && !preview.cautions.contains(warning));
-        hub.warn(&warnings);
-        if let Err(error) = proposals::refuse(hub, &proposal.blockers) {
-            return Err(Exit::of(&error).because(format!("the run would not start. {error}")));
-        }
-        let target = &preview.target_cluster;
+        let (target, proposal) = show(hub, proposer, plan, asked, self.dry_run).await?;
         match asked.mode {
             _ if self.dry_run => return Ok(()),
             Mode::Test => {}
@@ -250,6 +234,34 @@ impl Launch {
         let (made, effect) = proposals::send(hub, &proposal).await?;
         changed(hub, made, self.waiting, spelling::effect(effect)).await
     }
+}
+
+/// Shows what a run would do, and fails if it would not start. Returns its target and its proposal.
+pub async fn show(
+    hub: &Hub,
+    proposer: Proposer<'_>,
+    plan: &RecoveryPlan,
+    asked: &NewRun,
+    dry_run: bool,
+) -> anyhow::Result<(String, Proposal)> {
+    let (preview, proposal) = proposer.decide(|cx| run::preview(cx, asked)).await;
+    let Some(preview) = preview else {
+        return Err(proposals::refusal(hub, &proposal.blockers));
+    };
+    let text = report::preview(plan, &preview, hub.is_brief() && !dry_run);
+    if dry_run {
+        hub.print(&preview, &text)?;
+    } else {
+        output::note(&hub.in_context(&text));
+    }
+    let checks = Vec::from_iter(preview.checks.iter().map(run::check_line));
+    let mut warnings = proposal.warnings.clone();
+    warnings.retain(|warning| !checks.contains(warning) && !preview.cautions.contains(warning));
+    hub.warn(&warnings);
+    if let Err(error) = proposals::refuse(hub, &proposal.blockers) {
+        return Err(Exit::of(&error).because(format!("the run would not start. {error}")));
+    }
+    Ok((preview.target_cluster, proposal))
 }
 
 async fn list(hub: &Hub) -> anyhow::Result<()> {

@@ -54,7 +54,7 @@ pub async fn runs(hub: &Hub, objects: &HubObjects, lost: &Lost, now: Timestamp) 
     let chosen = lost
         .sites
         .iter()
-        .flat_map(|site| runs_from(objects, &board, site, Mode::Unplanned));
+        .flat_map(|site| runs_from(objects, &board, site, true));
     let chosen = Vec::from_iter(chosen.filter(|run| run.blocker.is_none()));
     for plan in objects.all::<RecoveryPlan>() {
         let sites = [&plan.spec.primary.name, &plan.spec.recovery.name];

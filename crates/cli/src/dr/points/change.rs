@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use farshore_client::operations::Sender;
-use farshore_client::{requester, rest};
+use farshore_client::rest;
 use farshore_common::object;
 use farshore_site_recovery_api::recovery_points::REQUEST;
 use farshore_testudo_api::DisasterOperation;
@@ -15,12 +14,11 @@ use serde_json::{Value, json};
 
 use super::sites;
 use super::subject::workload;
-use crate::cluster::host;
 use crate::dr::context::Context;
 use crate::dr::inventory::Inventory;
 use crate::dr::object::{Kind, Object};
-use crate::dr::submit::{MANAGER, preview, proposer};
-use crate::exit::{Exit, advise};
+use crate::dr::submit::{preview, proposer, send};
+use crate::exit::Exit;
 use crate::output::Confirmation;
 use crate::wait::{self, Limit, Line, Progress, line};
 
@@ -184,23 +182,13 @@ impl Batch<'_> {
         } else if proposals.iter().any(|one| !one.warnings.is_empty()) {
             self.confirmation.ask_on_terminal("Continue?")?;
         }
-        let user = requester::name(&hub.cluster.client).await;
-        let sender = Sender {
-            hub: &hub.cluster.client,
-            manager: MANAGER,
-            user: user.as_deref(),
-            now: host::clock().now(),
-        };
-        let mut written = Vec::new();
-        for proposal in proposals {
-            let mut sent = sender.send(&proposal.writes).await.map_err(|unsent| {
-                let list = hub.command(&self.list);
-                let advice = format!("The change may have been made in part. Run: {list}");
-                advise(&hub.failed(unsent.error.into()), &advice)
-            })?;
-            // A new DisasterPolicy comes before its instance.
-            written.extend(sent.pop().map(|last| last.object));
+        let ready = Vec::from_iter(proposals);
+        let (written, failure) = send(hub, inventory, &ready, false, &self.list).await;
+        if let Some(failure) = failure {
+            return Err(failure);
         }
-        Ok(Some(written))
+        // A new DisasterPolicy comes before its instance.
+        let last = written.into_iter().filter_map(|mut sent| sent.pop());
+        Ok(Some(last.map(|sent| sent.object).collect()))
     }
 }

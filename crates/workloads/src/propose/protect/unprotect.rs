@@ -23,6 +23,10 @@ use crate::propose::context::Context;
 use crate::propose::proposal::{Blocker, BlockerKind, Proposal, Write};
 use crate::propose::request::same;
 
+const NO_REPLICA: &str =
+    "Replication ends. If the primary cluster is then lost, so is all data that has no backup.";
+const OLD_REPLICA: &str = "The standby is no longer updated. If the primary cluster is then lost, so are all later writes.";
+
 /// VMs of one zone.
 #[derive(Clone, Debug)]
 pub struct UnprotectVms {
@@ -40,10 +44,10 @@ impl UnprotectVms {
         let is_kept = |request: &ProtectionRequest| {
             self.keeps_standby || meta::annotation(&request.metadata, KEEP_STANDBY) == "true"
         };
-        let replica = if self.requests.iter().all(is_kept) {
-            "is no longer updated"
+        let (replica, risk) = if self.requests.iter().all(is_kept) {
+            ("is no longer updated", OLD_REPLICA)
         } else {
-            "is deleted"
+            ("is deleted", NO_REPLICA)
         };
         let (title, step) = if self.retires {
             (
@@ -54,6 +58,7 @@ impl UnprotectVms {
             (format!("Stop protecting {vms}"), "restarts")
         };
         let mut proposal = Proposal::new(&subject, title);
+        proposal.data_at_risk.push(risk.into());
         proposal
             .steps
             .push(format!("Each VM {step}, and its replica {replica}."));
@@ -139,6 +144,7 @@ pub(in crate::propose) fn propose(cx: &Context, id: &str) -> Proposal {
     let mut proposal = Proposal::new(id, format!("Stop protecting {name}"));
     if let Some(instance) = cx.objects.by_id::<DisasterInstance>(id) {
         add_backups(instance, &mut proposal);
+        proposal.data_at_risk.push(OLD_REPLICA.into());
         let lost = cx
             .subject(id)
             .map(|subject| cx.board.unreachable(&subject.pair));
@@ -153,6 +159,7 @@ pub(in crate::propose) fn propose(cx: &Context, id: &str) -> Proposal {
     } else if let Some(drpc) = cx.objects.by_id::<DRPlacementControl>(id) {
         let step = "End its replication, and remove it from the stores. The application and its PVCs stay where they run.";
         proposal.steps.push(step.into());
+        proposal.data_at_risk.push(NO_REPLICA.into());
         proposal.warnings.extend(drpc.global_group().map(|group| {
             format!("The DRPC stays until all of global group {group} are deleted. Volumes that stay on the group's storage turn read-only at its next failover.")
         }));

@@ -13,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::workload::{Failover, lost_source, not_found};
+use super::workload::{Failover, lost_source, not_found, unknown_source};
 use super::{Blocker, BlockerKind, Context, Proposal, Write, request};
 use crate::action::Action;
 use crate::assess::restore::NO_UNDO_POINTS;
@@ -119,11 +119,10 @@ pub fn preview(cx: &Context, asked: &NewRun) -> (Option<Preview>, Proposal) {
         skip_preview: asked.skip_preview,
         ..Failover::default()
     };
-    if asked.mode.is_planned()
-        && running.is_none()
-        && let Some(blocker) = lost_source(cx, &planned, planned.to.as_deref())
-    {
-        proposal.blockers.insert(0, blocker);
+    if asked.mode.is_planned() && running.is_none() {
+        let lost = lost_source(cx, &planned, planned.to.as_deref());
+        proposal.blockers.splice(..0, lost);
+        proposal.blockers.extend(unknown_source(cx, &planned));
     }
     if asked.skip_preview {
         proposal.overrule_forecasts();

@@ -7,11 +7,12 @@ pub mod instance;
 use farshore_site_recovery_api::VmRef;
 
 use super::context::Context;
-use super::proposal::{Blocker, Proposal};
+use super::proposal::{Blocker, BlockerKind, Proposal};
 use crate::action::Action;
 use crate::board::kind::Kind;
 use crate::board::objects::id_of;
 use crate::board::operations::{Sort, last_good};
+use crate::board::rows::GapCause;
 
 /// A failover, failback or relocation.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -59,6 +60,8 @@ impl Failover {
             unplanned: self.unplanned,
             force: self.force,
             vms: self.vms.iter().map(ToString::to_string).collect(),
+            failback: self.failback,
+            ignore_plans: self.ignore_plans,
         }
     }
 }
@@ -69,7 +72,7 @@ pub(super) fn kind_of(id: &str) -> Option<Kind> {
 
 pub(super) fn not_found(cx: &Context, id: &str) -> Blocker {
     let message = format!("{} was not found.", cx.reference(id));
-    Blocker::new(super::BlockerKind::NotFound, message)
+    Blocker::new(BlockerKind::NotFound, message)
 }
 
 /// The ids of the rows that fail over with it: itself, the instances of its group, or the members of its global group.
@@ -129,6 +132,17 @@ pub(super) fn lost_source(cx: &Context, asked: &Failover, target: Option<&str>) 
         ..asked.clone()
     };
     Some(Blocker::conflict(why).then(unplanned.action()))
+}
+
+/// Refuses a planned failover while the board is missing or stale, because it would not show a lost site.
+pub(super) fn unknown_source(cx: &Context, asked: &Failover) -> Option<Blocker> {
+    if asked.unplanned || asked.skip_preview {
+        return None;
+    }
+    let mut gaps = cx.board.gaps.iter();
+    let gap = gaps.find(|gap| gap.cause == GapCause::Unreachable)?;
+    let why = format!("Cannot confirm that both sites are up. {}", gap.message);
+    Some(Blocker::new(BlockerKind::Unavailable, why))
 }
 
 /// The target of a failback, for a workload that began on `home` and is now on `active`.
