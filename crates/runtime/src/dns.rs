@@ -78,7 +78,7 @@ impl Dns {
         type_: &'a str,
     ) -> BoxFuture<'a, Result<Answer, Cause>> {
         Box::pin(async move {
-            let query = encode(name, type_, server.is_none())?;
+            let query = encode(name, type_)?;
             let servers = match (&self.0, server) {
                 (Some(exchange), _) => return answer(exchange(server, query)).await,
                 (None, Some(server)) => vec![server],
@@ -124,15 +124,14 @@ async fn over_tcp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
     Ok(reply)
 }
 
-fn encode(name: &str, type_: &str, recursive: bool) -> Result<Vec<u8>, Cause> {
+fn encode(name: &str, type_: &str) -> Result<Vec<u8>, Cause> {
     let known = TYPES.iter().find(|(text, _)| *text == type_);
     let (_, type_) = known.ok_or_else(|| format!("{type_} is no supported record type"))?;
     let invalid = |_| Cause::from(format!("{name:?} is not a DNS name"));
     // Each query has a connection of its own, so its ID tells nothing apart.
     let mut query = Packet::new_query(0);
-    if recursive {
-        query.set_flags(PacketFlag::RECURSION_DESIRED);
-    }
+    // The resolver of a private zone answers no other query. The reply shows whether it is authoritative.
+    query.set_flags(PacketFlag::RECURSION_DESIRED);
     let name = Name::new(name).map_err(invalid)?;
     let question = Question::new(name, (*type_).into(), CLASS::IN.into(), false);
     query.questions.push(question);
@@ -187,7 +186,7 @@ mod tests {
     #[tokio::test]
     async fn a_query_and_its_reply_cross_a_connection() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let query = encode("shop.example", "A", false).unwrap();
+        let query = encode("shop.example", "A").unwrap();
         let server = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             let mut received = vec![0; stream.read_u16().await.unwrap().into()];
@@ -200,7 +199,7 @@ mod tests {
             tokio::join!(server, over_tcp(listener.local_addr().unwrap(), &query));
         assert_eq!(
             received,
-            b"\0\0\0\0\0\x01\0\0\0\0\0\0\x04shop\x07example\0\0\x01\0\x01"
+            b"\0\0\x01\0\0\x01\0\0\0\0\0\0\x04shop\x07example\0\0\x01\0\x01"
         );
         let answer = decode(&reply.unwrap()).unwrap();
         let line = |it: &Record| format!("{} {} {} {}", it.name, it.ttl, it.type_, it.data);

@@ -21,6 +21,10 @@ pub struct Dns {
     /// zone's NS records.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub name_servers: Vec<String>,
+    /// Whether `nameServers` are the resolvers that serve a cloud's private zone. Their answers then count although
+    /// they are not authoritative.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub private_zone: bool,
     /// The value of external-dns's flag --txt-prefix, by which readiness finds the record's owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub txt_prefix: Option<String>,

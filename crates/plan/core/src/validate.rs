@@ -300,6 +300,11 @@ fn dns(spec: &RecoveryPlanSpec, dns: &Dns, at: &str) -> Result<(), Invalid> {
     for (index, server) in dns.name_servers.iter().enumerate() {
         address_or_host(server, format!("{at}.nameServers[{index}]"))?;
     }
+    require(
+        !dns.private_zone || !dns.name_servers.is_empty(),
+        format!("{at}.nameServers"),
+        "must list the zone's resolvers, because privateZone is true",
+    )?;
     let prefix = dns.txt_prefix.as_deref().unwrap_or_default();
     // Unlike a host, a TXT record may have underscores.
     let sample = prefix.replace(RECORD_TYPE, "a").replace('_', "a") + "a";

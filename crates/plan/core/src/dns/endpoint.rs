@@ -14,6 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::alias::{self, Form};
 use super::records::Records;
 use crate::facts::{Command, DNS_ENDPOINT, Facts, Key, PLAN, Query};
 
@@ -79,14 +80,31 @@ pub(crate) fn read(key: &Key, facts: &Facts) -> Result<Option<Endpoint>, (CheckR
     }
 }
 
-/// The entries that point a name at these records: one for each type.
-pub(crate) fn entries(dns: &Dns, records: &Records) -> Vec<Value> {
+/// The entries that point a name at these records: one for each type. Without a `form`, external-dns chooses it.
+pub(crate) fn entries(dns: &Dns, records: &Records, form: Option<Form>) -> Vec<Value> {
+    let form = if alias::is_possible(dns) {
+        form
+    } else {
+        Some(Form::Cname)
+    };
     let entry = |type_: &str| {
         let own = records.0.iter().filter(|it| it.0 == type_);
         let targets = Vec::from_iter(own.map(|(_, data)| data));
-        json!({ "dnsName": dns.name, "recordType": type_, "recordTTL": dns.ttl_seconds, "targets": targets })
+        let mut entry = json!({ "dnsName": dns.name, "recordType": type_, "recordTTL": dns.ttl_seconds, "targets": targets });
+        // Only where it matters: other providers do not store the property, so external-dns rewrites the record at each sync.
+        if let Some(form) = form
+            && targets.iter().any(|target| alias::is_aws_host(target))
+        {
+            entry["providerSpecific"] = provider_specific(form);
+        }
+        entry
     };
     records.types().into_iter().map(entry).collect()
+}
+
+fn provider_specific(form: Form) -> Value {
+    let is_alias = form == Form::Alias;
+    json!([{ "name": "alias", "value": is_alias.to_string() }])
 }
 
 /// Creates the DNSEndpoint, which is deleted with its owner.
@@ -103,6 +121,14 @@ impl Endpoint {
     pub fn is_read(&self) -> bool {
         self.status.observed_generation.is_some()
             && self.status.observed_generation == self.metadata.generation
+    }
+
+    /// The form that a name's entry asks for.
+    pub fn form(&self, name: &str) -> Option<Form> {
+        let mut all = self.spec.endpoints.iter();
+        let entry = all.find(|entry| entry["dnsName"] == name)?;
+        let mut forms = [Form::Alias, Form::Cname].into_iter();
+        forms.find(|form| entry["providerSpecific"] == provider_specific(*form))
     }
 
     /// Gives a name these entries, unless it has them.

@@ -4,7 +4,7 @@ use farshore_common::{Cause, Problem};
 use farshore_plan_api::dns::Dns;
 use farshore_plan_api::plan::CheckResult;
 
-use super::records::AAAA;
+use super::records::{A, AAAA, CNAME};
 use super::servers::Served;
 use crate::facts::{Facts, Key};
 
@@ -54,8 +54,13 @@ pub(crate) fn problem(
     facts: &Facts,
 ) -> Option<(CheckResult, String)> {
     let own = format!("crd/{}/{}", endpoint.namespace, endpoint.name);
-    served.records.types().into_iter().find_map(|type_| {
-        let (name, names) = (&dns.name, txt_names(dns, type_));
+    let records = served.alias.as_ref().unwrap_or(&served.records);
+    records.types().into_iter().find_map(|type_| {
+        let (name, mut names) = (&dns.name, txt_names(dns, type_));
+        // Older versions of external-dns mark an alias as the CNAME that it was made from.
+        if served.alias.is_some() && type_ == A {
+            names.extend(txt_names(dns, CNAME));
+        }
         let mark = format!("TXT record {} to \"{HERITAGE},external-dns/owner=ID\", with the --txt-owner-id of the hub's external-dns", names[0]);
         let (result, problem) = match find(&names, served, facts) {
             Err(cause) => (

@@ -8,6 +8,7 @@ use farshore_common::{Cause, Problem, words};
 use farshore_plan_api::dns::Dns;
 use serde::Deserialize;
 
+use super::alias::{self, Form};
 use super::records::{A, AAAA, CNAME, Records};
 use crate::facts::{Facts, Query, Question};
 
@@ -32,6 +33,8 @@ pub(crate) struct Server {
     /// Empty if the plan gives its address.
     host: String,
     address: IpAddr,
+    /// Whether it is a resolver of a private zone, which has no authoritative server that we could ask.
+    is_resolver: bool,
 }
 
 impl fmt::Display for Server {
@@ -46,9 +49,22 @@ impl fmt::Display for Server {
 /// What a server has for the name.
 pub(crate) struct Served {
     pub server: Server,
+    /// An alias of a site's target counts as a CNAME to it.
     pub records: Records,
-    /// The longest of them, in seconds.
+    /// The addresses that it serves, if they can be those of an alias.
+    pub alias: Option<Records>,
+    /// The longest of them, in seconds. 0 on a resolver, which reports only what is left of it.
     pub ttl: i64,
+}
+
+impl Served {
+    /// None if the name has no record, or one that no host name can replace.
+    pub fn form(&self) -> Option<Form> {
+        if self.alias.is_some() {
+            return Some(Form::Alias);
+        }
+        self.records.types().contains(CNAME).then_some(Form::Cname)
+    }
 }
 
 /// What all authoritative servers have for the name.
@@ -83,7 +99,7 @@ impl Server {
         facts: &Facts,
     ) -> Result<Vec<Record>, Cause> {
         let mut answer = ask(Some(self.address), name, type_, facts)?;
-        if !answer.authoritative {
+        if !answer.authoritative && !self.is_resolver {
             return Err(format!("it is not authoritative for {name}").into());
         }
         answer
@@ -92,24 +108,59 @@ impl Server {
         Ok(answer.records)
     }
 
-    fn served(&self, name: &str, facts: &Facts) -> Result<Served, Cause> {
+    fn served(&self, dns: &Dns, facts: &Facts) -> Result<Served, Cause> {
         let mut served = Served {
             server: self.clone(),
             records: Records::default(),
+            alias: None,
             ttl: 0,
         };
         for type_ in [CNAME, A, AAAA] {
-            for record in self.records(name, type_, facts)? {
-                served.ttl = served.ttl.max(record.ttl);
+            for record in self.records(&dns.name, type_, facts)? {
+                if !self.is_resolver {
+                    served.ttl = served.ttl.max(record.ttl);
+                }
                 served.records.0.insert((type_, record.data));
             }
-            // An alias has no other record, and asking for one would have the server follow it.
+            // A CNAME has no other record beside it, and asking for one would have the server follow it.
             if served.records.types().contains(CNAME) {
-                break;
+                return Ok(served);
             }
+        }
+        if alias::is_possible(dns) && !served.records.0.is_empty() {
+            let targets = aliased_targets(dns, &served.records, facts)?;
+            served.alias = Some(std::mem::replace(&mut served.records, targets));
         }
         Ok(served)
     }
+}
+
+/// Replaces the addresses of each type by the targets that have one of them. One is enough, because each answer for a
+/// load balancer has only some of its addresses.
+fn aliased_targets(dns: &Dns, served: &Records, facts: &Facts) -> Result<Records, Cause> {
+    let mut all = Records::default();
+    for type_ in served.types() {
+        let (mut targets, mut unread) = (Vec::new(), None);
+        for target in dns.targets.values().flatten() {
+            let is_served = |record: Record| served.0.contains(&(type_, record.data));
+            match ask(None, target, type_, facts) {
+                Ok(answer) => {
+                    if answer.records.into_iter().any(is_served) {
+                        targets.push((CNAME, target.clone()));
+                    }
+                }
+                Err(why) => unread = Some(why.during("asking the hub's resolver for the targets")),
+            }
+        }
+        if targets.is_empty() {
+            if let Some(cause) = unread {
+                return Err(cause);
+            }
+            targets.extend(served.0.iter().filter(|record| record.0 == type_).cloned());
+        }
+        all.0.extend(targets);
+    }
+    Ok(all)
 }
 
 /// The hosts in the NS records of the nearest zone that has the name.
@@ -169,8 +220,12 @@ pub(crate) fn survey(dns: &Dns, facts: &Facts) -> Result<Survey, String> {
         }
     }
     for (address, host) in servers {
-        let server = Server { host, address };
-        match server.served(&dns.name, facts) {
+        let server = Server {
+            host,
+            address,
+            is_resolver: dns.private_zone,
+        };
+        match server.served(dns, facts) {
             Ok(served) => survey.served.push(served),
             Err(cause) => survey.unread.push((server.to_string(), cause)),
         }

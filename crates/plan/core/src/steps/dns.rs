@@ -8,9 +8,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 
 use super::request::{Context, Finding, Halt, Outcome, Scope, passed, unreadable};
+use crate::dns::alias::Form;
 use crate::dns::endpoint::{self, Endpoint};
 use crate::dns::owner;
-use crate::dns::records::Records;
+use crate::dns::records::{CNAME, Records};
 use crate::dns::servers::{self, Served, Survey};
 use crate::facts::{Command, Key, PLAN, RUN};
 
@@ -54,14 +55,25 @@ fn not_read(key: &Key) -> String {
 
 /// A record of a type that the targets lack would stay beside them.
 fn stray_type(dns: &Dns, served: &Served, wanted: &Records) -> Option<String> {
-    let types = served.records.types();
-    let type_ = types.difference(&wanted.types()).next().copied()?;
+    let (types, wanted) = (served.records.types(), wanted.types());
+    let type_ = types.difference(&wanted).next().copied()?;
     let fact = format!(
         "{} has a record of type {type_}, and the targets have none",
         dns.name
     );
-    let problem = Problem::new(fact, "external-dns deletes no record")
-        .advise("Delete that record, or give both sites a target of its type");
+    let advice = if types.is_disjoint(&wanted) {
+        let new = if wanted.contains(CNAME) {
+            "a CNAME"
+        } else {
+            "the targets' type"
+        };
+        format!(
+            "Clients depend on that record. Give both sites a target of its type, or replace it with {new} in one change of the zone"
+        )
+    } else {
+        "Clients may depend on that record. Give both sites a target of its type, or remove it if none does".to_owned()
+    };
+    let problem = Problem::new(fact, "external-dns deletes no record").advise(advice);
     Some(problem.into())
 }
 
@@ -109,15 +121,24 @@ pub(super) fn advance(cx: &mut Context, task: &mut Task, dns: &Dns) -> Outcome {
     let (name, site) = (&dns.name, &scope.target.name);
     let wanted = Records::of_site(dns, site);
     // The write comes first: clients must not wait for a server that only we cannot reach.
-    let endpoint = write(cx, task, dns, &wanted)?;
+    let endpoint = write(cx, task, dns, &wanted, None)?;
     let survey = servers::survey(dns, scope.facts).map_err(Halt::Wait)?;
     let differing = survey.differing(&wanted);
+    // external-dns can replace a record only with one of the same form.
+    if let Some(form) = differing.and_then(Served::form) {
+        write(cx, task, dns, &wanted, Some(form))?;
+    }
     let differs = differing.map(|served| explain(&scope, dns, &endpoint, &survey, served));
     let open = Vec::from_iter(survey.unreachable(name).into_iter().chain(differs));
     if !open.is_empty() {
         return Err(Halt::Wait(open.join(" ")));
     }
-    let servers = words::count(survey.served.len(), "authoritative server");
+    let kind = if dns.private_zone {
+        "resolver"
+    } else {
+        "authoritative server"
+    };
+    let servers = words::count(survey.served.len(), kind);
     let message = format!("{name} points at {site}: {} on {servers}.", wanted.list());
     match task.requested {
         true => Ok(message),
@@ -125,13 +146,21 @@ pub(super) fn advance(cx: &mut Context, task: &mut Task, dns: &Dns) -> Outcome {
     }
 }
 
-/// Returns the DNSEndpoint once it has the targets.
-fn write(cx: &mut Context, task: &mut Task, dns: &Dns, wanted: &Records) -> Outcome<Endpoint> {
-    let (key, entries) = (key(&cx.scope), endpoint::entries(dns, wanted));
+/// Returns the DNSEndpoint once it has the targets. Without a `form`, the name keeps that of its entry.
+fn write(
+    cx: &mut Context,
+    task: &mut Task,
+    dns: &Dns,
+    wanted: &Records,
+    form: Option<Form>,
+) -> Outcome<Endpoint> {
+    let key = key(&cx.scope);
     let found = endpoint::read(&key, cx.scope.facts).map_err(|(result, message)| match result {
         CheckResult::Failed => Halt::Fail(message),
         _ => Halt::Wait(message),
     })?;
+    let form = form.or_else(|| found.as_ref()?.form(&dns.name));
+    let entries = endpoint::entries(dns, wanted, form);
     let command = match found {
         Some(found) => match found.set(&key, &dns.name, &entries) {
             Some(command) => command,
@@ -180,14 +209,14 @@ fn explain(
         return message;
     }
     let servers = survey.serving(&served.records);
-    if served.records.0.is_superset(&wanted.0) {
+    if served.alias.is_none() && served.records.0.is_superset(&wanted.0) {
         let old = served.records.without(&wanted).list();
         let fact = format!("{name} also still has {old} on {servers}");
         let problem = Problem::new(
             fact,
             "external-dns only adds records if it cannot list the zone",
         )
-        .advise("With RFC 2136, give it --rfc2136-axfr, and allow its key to transfer the zone");
+        .advise("With RFC 2136, give it --rfc2136-axfr (before 0.22: --rfc2136-tsig-axfr), and allow its key to transfer the zone");
         return problem.into();
     }
     if let Some((_, message)) = owner::problem(dns, served, &key, scope.facts) {

@@ -316,6 +316,92 @@ fn a_step_completes_only_when_every_server_has_exactly_the_targets() {
     insta::assert_snapshot!(told);
 }
 
+const EAST_BALANCER: &str = "shop-1.eu-west-1.elb.amazonaws.com";
+const WEST_BALANCER: &str = "shop-2.eu-west-2.elb.amazonaws.com";
+
+/// The name has one of the addresses of east's load balancer, as an alias of Route 53 would.
+fn behind_balancers(west: &str) -> World {
+    let targets = json!({ "targets": { "east": [EAST_BALANCER], "west": [west] } });
+    let mut world = world([traffic(&[], targets)]);
+    world.serve(RESOLVER, EAST_BALANCER, "A", &[EAST, "192.0.2.2"]);
+    world.serve(RESOLVER, west, "A", &[WEST, "198.51.100.2"]);
+    world
+}
+
+fn open_checks(world: &World) -> Vec<String> {
+    let mut checks = decide(world).status.checks;
+    checks.retain(|check| check.result != CheckResult::Passed);
+    Vec::from_iter(
+        checks
+            .iter()
+            .map(|check| format!("{}: {}", check.result, check.message)),
+    )
+}
+
+#[test]
+fn a_name_for_load_balancers_of_aws_keeps_its_form_and_is_confirmed() {
+    for (type_, before, after, is_alias) in [
+        ("A", EAST, WEST, "true"),
+        ("CNAME", EAST_BALANCER, WEST_BALANCER, "false"),
+    ] {
+        let mut world = behind_balancers(WEST_BALANCER);
+        serve(&mut world, NAME, "A", &[]);
+        serve(&mut world, NAME, type_, &[before]);
+        serve(&mut world, "a-shop.example.com", "TXT", &[]);
+        serve(&mut world, "cname-shop.example.com", "TXT", &[OWNER]);
+        // As an earlier release has left it.
+        let mut entry = json!({ "dnsName": NAME, "recordType": "CNAME", "recordTTL": 10, "targets": [EAST_BALANCER] });
+        world.put(ENDPOINT, json!({ "spec": { "endpoints": [entry] } }));
+        assert_eq!(open_checks(&world), [""; 0], "{type_}");
+
+        world.start("Unplanned");
+        world.pass(2);
+        assert_eq!(world.states(), "Running dns/traffic=Running", "{type_}");
+        entry["targets"] = json!([WEST_BALANCER]);
+        entry["providerSpecific"] = json!([{ "name": "alias", "value": is_alias }]);
+        assert_eq!(world.get(ENDPOINT)["spec"]["endpoints"], json!([entry]));
+
+        serve(&mut world, NAME, type_, &[after]);
+        world.pass(2);
+        assert_eq!(world.states(), "Completed dns/traffic=Completed", "{type_}");
+        assert_eq!(world.get(ENDPOINT)["spec"]["endpoints"], json!([entry]));
+    }
+}
+
+#[test]
+fn an_address_that_is_no_alias_of_a_target_is_to_be_replaced_and_not_deleted() {
+    let mut unrelated = behind_balancers(WEST_BALANCER);
+    serve(&mut unrelated, NAME, "A", &["192.0.2.99"]);
+    for world in [unrelated, behind_balancers("lb.example.net")] {
+        let open = open_checks(&world);
+        assert_eq!(open.len(), 1, "{open:?}");
+        assert!(open[0].starts_with("Failed"), "{open:?}");
+        assert!(open[0].contains("replace it with a CNAME"), "{open:?}");
+    }
+}
+
+#[test]
+fn a_private_zone_is_confirmed_by_the_resolvers_that_the_plan_names() {
+    let unnamed = World::new(behind_db(json!({ "privateZone": true })));
+    let change = Change::Create {
+        new: unnamed.plan(),
+    };
+    let refusal = unnamed.decide(|facts| admission::plan(&change, &User::default(), facts));
+    assert_eq!(
+        refusal.unwrap_err().field.unwrap(),
+        "spec.steps[1].dns.nameServers"
+    );
+
+    let private = json!({ "privateZone": true, "nameServers": [CACHE] });
+    let mut world = world([traffic(&[], private)]);
+    world.serve(CACHE, NAME, "A", &[EAST]);
+    world.start("Unplanned");
+    assert_eq!(world.states(), "Running dns/traffic=Running");
+    world.serve(CACHE, NAME, "A", &[WEST]);
+    world.pass(2);
+    assert_eq!(world.states(), "Completed dns/traffic=Completed");
+}
+
 #[test]
 fn neither_an_abort_nor_a_timeout_reverts_the_name() {
     type End = (fn(&mut World), State);

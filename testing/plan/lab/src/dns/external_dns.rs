@@ -1,4 +1,5 @@
 //! external-dns v0.22 with `--source=crd --provider=rfc2136 --policy=upsert-only --events`, and its TXT registry.
+//! It publishes a load balancer of AWS as it would on Route 53.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -43,6 +44,7 @@ fn definition() -> Value {
     let list = |item: Value| json!({ "type": "array", "items": item });
     let endpoint = object(json!({
         "dnsName": of("string"), "recordType": of("string"), "recordTTL": of("integer"), "targets": list(of("string")),
+        "providerSpecific": list(object(json!({ "name": of("string"), "value": of("string") }))),
     }));
     let fields = json!({
         "spec": object(json!({ "endpoints": list(endpoint) })),
@@ -95,10 +97,35 @@ fn may_change(state: &State, name: &str) -> bool {
         .all(is_owned)
 }
 
+/// The addresses that Route 53 would serve for a CNAME, if external-dns makes an alias of it.
+fn alias_addresses(state: &State, endpoint: &Value) -> Option<BTreeSet<String>> {
+    let target = text(&endpoint["targets"][0]);
+    let declined = json!({ "name": "alias", "value": "false" });
+    if !target.ends_with(".elb.amazonaws.com")
+        || items(&endpoint["providerSpecific"]).any(|property| *property == declined)
+    {
+        return None;
+    }
+    let addresses = state.records.get(&(target.into(), "A".into()));
+    Some(addresses.cloned().unwrap_or_default().data)
+}
+
 fn publish(state: &mut State, endpoint: &Value, resource: &str) {
     let (name, type_) = (text(&endpoint["dnsName"]), text(&endpoint["recordType"]));
     let ttl = endpoint["recordTTL"].as_u64().unwrap_or_default() as u32;
     let targets = BTreeSet::from_iter(items(&endpoint["targets"]).map(|it| text(it).to_owned()));
+    let (type_, targets) = match alias_addresses(state, endpoint) {
+        Some(addresses) => ("A", addresses),
+        None => (type_, targets),
+    };
+    // A server takes no CNAME beside an address.
+    let conflicting = if type_ == "CNAME" { "A" } else { "CNAME" };
+    if state
+        .records
+        .contains_key(&(name.into(), conflicting.into()))
+    {
+        return;
+    }
     // Without a zone transfer it sees no record, and so creates each anew. RFC 2136 adds that to those that exist.
     let only_adds = state.without_axfr;
     if !is_in_zone(name) || !(only_adds || may_change(state, name)) {

@@ -234,6 +234,16 @@ async fn named_servers_replace_those_of_the_zone() -> Result<()> {
     lab.dns.set_server(SERVERS[1].0, false);
     planner.run("Planned").await?;
     assert_eq!(lab.dns.get(NAME, "A"), [WEST]);
+
+    // With load balancers of AWS as its targets, the name becomes an alias.
+    let (east, west) = ("east.elb.amazonaws.com", "west.elb.amazonaws.com");
+    lab.dns.set(east, "A", 60, &[EAST]);
+    lab.dns.set(west, "A", 60, &[WEST]);
+    named["dns"]["targets"] = json!({ "east": [east], "west": [west] });
+    let edit = json!({ "spec": { "steps": [named] } });
+    planner.plans.patch("shop", edit).await?;
+    planner.run("Failback").await?;
+    assert_eq!(lab.dns.get(NAME, "A"), [EAST]);
     Ok(())
 }
 
