@@ -229,3 +229,21 @@ fn a_restore_reports_its_failback_and_creates_it_once_and_never_late() {
             .is_some_and(RecoveryRun::has_missed_failback)
     );
 }
+
+#[test]
+fn a_run_of_the_mode_planned_to_the_primary_site_names_the_steps_of_a_failback() {
+    let go = with(approval(), json!({ "modes": ["Failback"] }));
+    let world = World::new([step("db", &[], db()), step("go", &["db"], go)]);
+    let plan = world.plan();
+    for (mode, target, expected) in [
+        (Mode::Planned, "east", true),
+        (Mode::Planned, "west", false),
+        (Mode::Failback, "east", false),
+    ] {
+        let dry = world
+            .decide(|facts| preview(&plan, mode, Some(target), None, false, facts, world.now))
+            .unwrap();
+        let is_named = dry.cautions.concat().contains("this is no failback: go.");
+        assert_eq!(is_named, expected, "{mode} {target}");
+    }
+}
