@@ -49,6 +49,7 @@ pub(crate) mod reviews;
 pub(crate) mod routes;
 pub(crate) mod runtime_class;
 pub(crate) mod schema;
+mod security_constraints;
 pub(crate) mod selector;
 pub(crate) mod server;
 pub(crate) mod service;

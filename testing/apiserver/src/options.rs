@@ -19,6 +19,8 @@ pub struct Options {
     pub seed: u64,
     /// Whether requests are authorized by the stored RBAC objects; without it everybody may do everything.
     pub rbac: bool,
+    /// Whether new pods are admitted by the stored SecurityContextConstraints, as on OpenShift.
+    pub security_constraints: bool,
     /// Where webhooks answer that are not found by the Service or address in their configuration.
     pub hooks: Hooks,
 }
@@ -39,6 +41,7 @@ impl Default for Options {
             now: Arc::new(now),
             seed: 0,
             rbac: false,
+            security_constraints: false,
             hooks: Hooks::default(),
         }
     }

@@ -12,6 +12,7 @@ pub mod lab;
 pub mod logs;
 pub mod notify;
 pub mod objects;
+pub mod platform;
 pub mod pod_network;
 pub mod processes;
 pub mod profile;

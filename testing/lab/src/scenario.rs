@@ -1,4 +1,5 @@
-//! What the scenario tests of all engines share. `FARSHORE_ENGINE` selects their API servers, `FARSHORE_LOG` their logs.
+//! What the scenario tests of all engines share. `FARSHORE_ENGINE` selects their API servers, `FARSHORE_PLATFORM` what
+//! those imitate, and `FARSHORE_LOG` their logs.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use tracing_subscriber::EnvFilter;
 
 use crate::lab::{Lab, LabOptions};
 use crate::objects::{name_of, uid_of};
+use crate::platform::Platform;
 use crate::servers::ServerKind;
 use crate::topology::CLUSTERS;
 
@@ -21,6 +23,23 @@ pub fn engine() -> ServerKind {
     }
 }
 
+/// The platform of the scenarios that choose none.
+fn platform() -> Platform {
+    match std::env::var("FARSHORE_PLATFORM").as_deref() {
+        Err(_) | Ok("" | "kubernetes") => Platform::Kubernetes,
+        Ok("openshift") => Platform::OpenShift,
+        Ok(other) => panic!("FARSHORE_PLATFORM is {other:?}; it can be kubernetes or openshift"),
+    }
+}
+
+/// OpenShift for a scenario that holds on any platform. Real API servers stay plain Kubernetes.
+pub fn openshift() -> Platform {
+    match engine() {
+        ServerKind::Embedded => Platform::OpenShift,
+        ServerKind::Kube => Platform::Kubernetes,
+    }
+}
+
 /// Options of a lab on the chosen engine. For real servers, time goes on from here.
 pub fn options() -> LabOptions {
     if let Ok(filter) = EnvFilter::try_from_env("FARSHORE_LOG") {
@@ -30,7 +49,7 @@ pub fn options() -> LabOptions {
             .try_init();
     }
     let mut options = LabOptions::virtual_time(1);
-    options.engine = engine();
+    (options.engine, options.platform) = (engine(), platform());
     if !options.engine.is_virtual() {
         if is_paused() {
             tokio::time::resume();

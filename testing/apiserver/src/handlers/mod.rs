@@ -18,6 +18,7 @@ mod subresource_body;
 mod watch;
 pub(crate) mod write;
 mod write_admission;
+mod write_constraints;
 mod write_decoding;
 mod write_escalation;
 mod write_owners;

@@ -200,6 +200,9 @@ impl Writer<'_> {
                     .mutate_new(attributes, &object, managed, new, &now)
                     .await?;
             }
+            if self.server.security_constraints && self.resource.table == "pods" {
+                self.constrain(&mut new, namespace).await?;
+            }
             if self.grants() {
                 self.may_grant(&new, None, namespace, &name)?;
             }

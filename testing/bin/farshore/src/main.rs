@@ -13,6 +13,7 @@ use clap::builder::PossibleValuesParser;
 use clap::{CommandFactory, Parser, Subcommand};
 use farshore_lab::faults::{WireArgs, short};
 use farshore_lab::lab::{Lab, LabOptions};
+use farshore_lab::platform::Platform;
 use farshore_lab::processes::Program;
 use farshore_lab::profile::Profile;
 use farshore_lab::servers::ServerKind;
@@ -212,6 +213,9 @@ struct LabArgs {
     /// The kind of API server.
     #[arg(long, value_enum, default_value_t = ServerKind::Embedded)]
     engine: ServerKind,
+    /// The distribution that the clusters imitate. OpenShift needs the embedded API servers.
+    #[arg(long, value_enum, default_value_t = Platform::Kubernetes)]
+    platform: Platform,
     /// Number of worker nodes in east and in west.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=20))]
     nodes: u8,
@@ -539,6 +543,7 @@ async fn start(
         .context("reading the system's source of randomness")?;
     let options = LabOptions {
         engine: args.engine,
+        platform: args.platform,
         nodes: args.nodes.into(),
         dir: Some(args.dir.clone()),
         clock,

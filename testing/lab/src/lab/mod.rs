@@ -21,13 +21,14 @@ use tokio_util::sync::CancellationToken;
 use crate::bandwidth::Bandwidth;
 use crate::faults::Faults;
 use crate::objects::Objects;
+use crate::platform::Platform;
 use crate::pod_network::{PodNetwork, Routing};
 use crate::processes::Processes;
 use crate::profile::Profile;
 use crate::recording::Recording;
 use crate::servers::{RealServer, Server, ServerKind};
 use crate::simulators::apps::Apps;
-use crate::simulators::{Addresses, Sim, Timings, kubelet};
+use crate::simulators::{Addresses, Sim, Timings, kubelet, openshift};
 use crate::storage::Storage;
 use crate::topology::{CLUSTERS, node_names};
 use crate::wire::{Endpoint, Wire};
@@ -64,6 +65,8 @@ impl Plugin for () {}
 pub struct LabOptions {
     /// The API servers.
     pub engine: ServerKind,
+    /// The distribution that they imitate. OpenShift needs the embedded servers.
+    pub platform: Platform,
     /// Worker nodes of each workload cluster.
     pub nodes: usize,
     /// Folder for kubeconfigs; with it the embedded servers listen on loopback ports, without it
@@ -92,6 +95,7 @@ impl LabOptions {
     pub fn virtual_time(seed: u64) -> Self {
         Self {
             engine: ServerKind::Embedded,
+            platform: Platform::Kubernetes,
             nodes: 2,
             dir: None,
             profile: Profile::Quick,
@@ -162,6 +166,10 @@ impl Lab {
         shutdown: CancellationToken,
     ) -> BoxFuture<'_, Result<Self>> {
         Box::pin(async move {
+            ensure!(
+                options.platform.is_kubernetes() || options.engine == ServerKind::Embedded,
+                "--platform openshift needs --engine embedded"
+            );
             let wire = Wire::default();
             let processes = Processes::new(wire.clone(), options.clock.clone(), shutdown.clone());
             let mut real = match options.engine {
@@ -181,11 +189,16 @@ impl Lab {
                 let (server, token) = (access.server, access.admin);
                 wire.add(name, access.endpoint);
                 let client = wire.own_client(name, &access.simulators).await?;
+                let pod_creator = match &access.pod_creator {
+                    Some(token) => wire.own_client(name, token).await?,
+                    None => client.clone(),
+                };
                 let sim = Arc::new(Sim {
                     apps: (name != "hub").then(|| apps(name)).flatten().map(Arc::new),
                     cluster: name.into(),
                     index,
                     client,
+                    pod_creator,
                     storage: options.storage.clone(),
                     processes: processes.clone(),
                     network: access.network,
@@ -202,6 +215,12 @@ impl Lab {
                 });
                 if let Some(recording) = &options.recording {
                     recorded::restore(recording, &server, &sim)?;
+                }
+                if options.platform == Platform::OpenShift {
+                    for manifest in documents(openshift::MANIFESTS)? {
+                        apply(&sim.client, &manifest).await?;
+                    }
+                    openshift::start(&sim);
                 }
                 let nodes = nodes_of(name, options.nodes);
                 sim.install(nodes)
@@ -367,6 +386,8 @@ struct Access {
     endpoint: Endpoint,
     admin: String,
     simulators: String,
+    /// The simulators' token without an administrator's permissions, where those would change how a pod is admitted.
+    pod_creator: Option<String>,
     network: PodNetwork,
 }
 
@@ -380,6 +401,7 @@ impl Access {
             },
             admin: server.admin_token().into(),
             simulators: server.simulators_token().into(),
+            pod_creator: None,
             network: Routing::Proxied(server.proxy().clone()).into(),
             server: Server::Kube(Arc::new(server)),
         }
@@ -393,12 +415,14 @@ impl Access {
     ) -> Result<Self> {
         let seed = options.seed.wrapping_add(index);
         let hooks = Hooks::default();
-        let server =
-            crate::servers::embedded(name, seed, options.clock.clone(), hooks.clone(), shutdown);
+        let (clock, platform) = (options.clock.clone(), options.platform);
+        let server = crate::servers::embedded(name, seed, clock, hooks.clone(), platform, shutdown);
         Ok(Self {
             endpoint: expose(name, &server, options.dir.is_some(), shutdown).await?,
             admin: server.admin_token(),
             simulators: server.issue_token("system:lab", &["system:masters"]),
+            pod_creator: (platform == Platform::OpenShift)
+                .then(|| server.issue_token("system:lab", &[])),
             network: Routing::InProcess(hooks).into(),
             server: Server::Embedded(server),
         })

@@ -1,9 +1,9 @@
-//! The limits of nodes and storage, as a user of the API meets them.
+//! The limits of nodes, storage and OpenShift, as a user of the API meets them.
 
 use serde_json::{Value, json};
 
 use super::*;
-use crate::objects::{condition, text};
+use crate::objects::{annotation, condition, text};
 use crate::scenario::pass;
 use crate::simulators::snapshots;
 
@@ -175,4 +175,58 @@ async fn full_copies_share_the_disks_until_their_claim_is_deleted() {
     east.objects(PVC).delete("deleted").await.unwrap();
     pass(35).await;
     assert!(east.is_bound("kept").await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn on_openshift_a_pod_gets_its_namespaces_user_unless_its_account_may_choose() -> Result<()> {
+    let options = LabOptions {
+        platform: Platform::OpenShift,
+        ..LabOptions::virtual_time(1)
+    };
+    let lab = Lab::start(options, &|_| None, CancellationToken::new()).await?;
+    let mut ranges = Vec::new();
+    for site in ["east", "west"] {
+        lab.apply(site, &namespace("shop")).await?;
+        pass(1).await;
+        let shop = lab.objects(site, "Namespace", "").get("shop").await?;
+        ranges.push(annotation(&shop, "openshift.io/sa.scc.uid-range").to_owned());
+    }
+    assert_ne!(ranges[0], ranges[1]);
+
+    let pods = Objects::new(&lab.cluster("east").sim.pod_creator, "Pod", "shop");
+    let admit = async |security: Value| {
+        let spec = json!({ "securityContext": security, "containers": [{ "name": "main", "image": "idle" }] });
+        let pod = json!({ "metadata": { "name": "web" }, "spec": spec });
+        pods.create_dry_run(pod).await
+    };
+    let pod = admit(json!({})).await?;
+    let user = &pod["spec"]["containers"][0]["securityContext"]["runAsUser"];
+    assert_eq!(format!("{user}/10000"), ranges[0]);
+    assert_eq!(pod["spec"]["securityContext"]["fsGroup"], *user);
+    let nobody = json!({ "runAsUser": 65534 });
+    for (security, why) in [
+        (nobody.clone(), "65534: must be in the ranges"),
+        (json!({ "fsGroup": 107 }), "107 is not an allowed group"),
+        (
+            json!({ "seLinuxOptions": { "level": "s0:c1,c0" } }),
+            "must be s0:c",
+        ),
+    ] {
+        let refusal = admit(security).await.err().context(why)?.to_string();
+        assert!(refusal.contains(why), "{refusal}");
+    }
+
+    let grant = json!({
+        "metadata": { "name": "nonroot" }, "subjects": [{ "kind": "ServiceAccount", "name": "default" }],
+        "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "system:openshift:scc:nonroot-v2" },
+    });
+    lab.objects("east", "RoleBinding", "shop")
+        .create(grant)
+        .await?;
+    assert_eq!(
+        annotation(&admit(nobody).await?, "openshift.io/scc"),
+        "nonroot-v2"
+    );
+    assert!(admit(json!({ "runAsUser": 0 })).await.is_err());
+    Ok(())
 }

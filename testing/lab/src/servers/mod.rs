@@ -16,6 +16,8 @@ use farshore_apiserver::{ApiServer, Hooks, LogEntry, Options};
 use farshore_runtime::Clock;
 use tokio_util::sync::CancellationToken;
 
+use crate::platform::Platform;
+
 pub(crate) use control_plane::{private, temporary};
 pub use real::RealServer;
 
@@ -42,6 +44,7 @@ pub(crate) fn embedded(
     seed: u64,
     clock: Clock,
     hooks: Hooks,
+    platform: Platform,
     shutdown: &CancellationToken,
 ) -> ApiServer {
     let server = ApiServer::new(Options {
@@ -49,6 +52,7 @@ pub(crate) fn embedded(
         now: Arc::new(move || clock.now()),
         seed,
         rbac: true,
+        security_constraints: platform == Platform::OpenShift,
         hooks,
     });
     server.spawn(shutdown.clone());

@@ -9,6 +9,7 @@ pub mod exec;
 pub mod group_snapshots;
 pub(crate) mod kubelet;
 mod nodes;
+pub(crate) mod openshift;
 pub mod placement;
 mod pods;
 mod pools;
@@ -92,6 +93,7 @@ pub struct Sim {
     pub index: usize,
     /// Administrator's client.
     pub client: Client,
+    pub(crate) pod_creator: Client,
     /// Bytes of the lab's volumes.
     pub storage: Storage,
     /// Files and containers of applications, if the cluster runs any.
@@ -247,6 +249,13 @@ impl Sim {
             kind,
             object.metadata.namespace.as_deref().unwrap_or_default(),
         )
+    }
+
+    /// Creates a pod as a controller does, which may use none of an administrator's SecurityContextConstraints.
+    async fn create_pod(&self, namespace: &str, pod: Value) -> kube::Result<Value> {
+        Objects::new(&self.pod_creator, "Pod", namespace)
+            .create(pod)
+            .await
     }
 
     /// Creates a peer's CRD unless it exists. See [`crate::upstream`].

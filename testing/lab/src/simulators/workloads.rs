@@ -187,7 +187,8 @@ impl Workload {
             if self.kind == "DaemonSet" {
                 pod["spec"]["nodeName"] = json!(slot);
             }
-            present_is_fine(pods.create(pod).await)?;
+            let namespace = self.object.namespace().unwrap_or_default();
+            present_is_fine(self.sim.create_pod(&namespace, pod).await)?;
         }
         Ok(count)
     }

@@ -88,5 +88,5 @@ pub(super) async fn start(sim: &Sim, database: &Value, name: &str) -> Result<(),
         "containers": [{ "name": "main", "image": WRITER, "volumeMounts": [{ "name": "data", "mountPath": "/data" }] }],
         "volumes": [{ "name": "data", "persistentVolumeClaim": { "claimName": name } }],
     } });
-    present_is_fine(objects("Pod").create(pod).await)
+    present_is_fine(sim.create_pod(namespace_of(database), pod).await)
 }

@@ -195,7 +195,7 @@ impl Namespace<'_> {
             let mut pod = set["spec"]["template"].clone();
             pod["metadata"]["generateName"] = json!(format!("{}-", name_of(set)));
             pod["metadata"]["ownerReferences"] = owner.clone();
-            self.objects("Pod").create(pod).await?;
+            self.sim.create_pod(self.name, pod).await?;
         }
         let ready = pods.iter().filter(|p| is_ready(p)).count();
         self.report(kind, set, counted(pods.len(), ready)).await
@@ -228,7 +228,7 @@ impl Namespace<'_> {
                 let mut pod = self.member(set, &format!("{prefix}{n}")).await?;
                 pod["metadata"]["labels"][REVISION] = json!(revision);
                 pod["metadata"]["ownerReferences"] = owner.clone();
-                present_is_fine(self.objects("Pod").create(pod).await)?;
+                present_is_fine(self.sim.create_pod(self.name, pod).await)?;
             }
             let ready = pods
                 .iter()
