@@ -56,6 +56,7 @@ fn flow(before: Vec<EventKind>, asked: Option<EventKind>) -> Schedule {
     Schedule {
         checkpoint: Checkpoint {
             profile: Default::default(),
+            platform: Default::default(),
             seed: 0,
             nodes: 1,
             webhooks: false,

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use farshore_lab::faults::{Fault, Selector};
 use farshore_lab::fence::CrashPoint;
+use farshore_lab::platform::Platform;
 use farshore_lab::rng::Rng;
 use farshore_lab::topology::{CLUSTERS, SITES, peer_of};
 use farshore_simulation::faults::random_wire_fault;
@@ -61,6 +62,14 @@ const WITNESS_EVERY: u64 = 8;
 
 fn has_witness(seed: u64) -> bool {
     seed % WITNESS_EVERY == 3
+}
+
+/// Every second thousand of seeds runs on OpenShift, which adds no checkpoint.
+fn platform_of(seed: u64) -> Platform {
+    match (seed / SEEDS_PER_CHECKPOINT) % 2 {
+        0 => Platform::Kubernetes,
+        _ => Platform::OpenShift,
+    }
 }
 
 /// The schedule of a seed.
@@ -146,6 +155,7 @@ fn without_a_lost_site(seed: u64) -> Schedule {
         incident: rng.chance(15).then(|| *rng.one_of(&INCIDENTS)),
         checkpoint: Checkpoint {
             profile: Default::default(),
+            platform: platform_of(seed),
             seed: checkpoint_seed,
             nodes,
             webhooks,

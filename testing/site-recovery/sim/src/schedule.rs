@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use farshore_lab::faults::{Fault, Route};
 use farshore_lab::fence::CrashPoint;
+use farshore_lab::platform::Platform;
 use farshore_lab::profile::Profile;
 use farshore_simulation::schedule::AnySchedule;
 use farshore_site_recovery_lab::user::{Vm, wait_for_guest};
@@ -148,6 +149,9 @@ pub struct Checkpoint {
     /// The sizes and rates of the lab.
     #[serde(default, skip_serializing_if = "Profile::is_quick")]
     pub profile: Profile,
+    /// The distribution that its clusters imitate.
+    #[serde(default, skip_serializing_if = "Platform::is_kubernetes")]
+    pub platform: Platform,
     /// Worker nodes of each workload cluster.
     pub nodes: usize,
     /// Whether the zone has admission webhooks.

@@ -72,6 +72,7 @@ pub(crate) async fn run(checkpoint: &Checkpoint, forks: &mut Forks<Schedule>) ->
     let trace = Trace::new(FIELDS);
     let options = LabOptions {
         webhooks: checkpoint.webhooks,
+        platform: checkpoint.platform,
         ..lab_options(checkpoint.seed, checkpoint.nodes, checkpoint.profile)
     };
     let clock = options.clock.clone();

@@ -42,6 +42,7 @@ impl Fixture {
         };
         let checkpoint = Checkpoint {
             profile: Default::default(),
+            platform: Default::default(),
             seed: 0,
             nodes: 1,
             webhooks: false,

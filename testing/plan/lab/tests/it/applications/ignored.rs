@@ -47,6 +47,8 @@ pub const IGNORED: &[Ignored] = &[
     VmKeys(&["meta.helm.sh/*", "app.kubernetes.io/managed-by", "app.kubernetes.io/instance", "argocd.argoproj.io/tracking-id"]),
     // A standby VM states the identity that KubeVirt has given the running original.
     Fields("VirtualMachine", &["/spec/template/spec/domain/firmware/uuid", "/spec/template/spec/domain/devices/interfaces/*/macAddress"]),
+    // Each site's OpenShift gives a namespace its own users. KubeVirt runs every VM as the same one.
+    VmKeys(&["openshift.io/sa.scc.*"]),
     // Each site's KubeVirt sets these.
     VmKeys(&["kubevirt.io/latest-observed-api-version", "kubevirt.io/storage-observed-api-version"]),
     // A protected VM is pinned to a node of each site.

@@ -130,6 +130,10 @@ fn is_true(object: &Value, kind: &str) -> bool {
 async fn start(engines: farshore_plan_lab::Engines) -> Result<CombinedLab> {
     let mut options = crate::options();
     options.nodes = if engines.site_recovery { 2 } else { 3 };
+    // Published VMs are written for OpenShift, and most published charts name users that it refuses.
+    if engines.site_recovery {
+        options.platform = farshore_lab::scenario::openshift();
+    }
     options.timings.guest_write = std::time::Duration::from_secs(5);
     CombinedLab::start(options, engines, Default::default(), Default::default()).await
 }
