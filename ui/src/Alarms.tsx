@@ -62,6 +62,7 @@ export function Alarms({ namespaces }: { namespaces: string[] }) {
 
 function Outage({ outage }: { outage: Schema["Outage"] }) {
   const { id, verdict, recoveries, failovers } = outage;
+  const hasObstacles = useBoard().obstacles.some((site) => site.id === id);
   const [all, running] = [workloadCount(recoveries), workloadCount(recoveries.filter((one) => one.running))];
   const title = (
     <>
@@ -81,6 +82,11 @@ function Outage({ outage }: { outage: Schema["Outage"] }) {
             {all ? `It affects ${count(all, "workload")}.` : "No protected workload is active on it."}
             {running > 0 && ` Failing over: ${running}.`}
           </strong>{" "}
+          {hasObstacles && (
+            <>
+              Some VMs or applications cannot start. <Link to={`/outages/${id}`}>See what to fix</Link>.{" "}
+            </>
+          )}
           {failovers.length > 0 && (
             <>
               <Link to={`/outages/${id}`}>Follow the failovers</Link>.{" "}

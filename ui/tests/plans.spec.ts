@@ -242,7 +242,8 @@ test("after the loss of a site, the role for the night runs the plan, and finish
   await confirm(page, "Fail over", "shop");
   await steer(page, "Approve");
   await expect(state(page)).toHaveText("Completed");
-  await expect(step(page, "dns/traffic")).toContainText(/Completed.*points at west: 198\.51\.100\.2/);
+  await expect(step(page, "dns/traffic")).toContainText("points at west: 198.51.100.2");
+  await expect(step(page, "dns/traffic")).toContainText("Completed");
   expect(await vmRunsOn("west")).toBe(true);
 });
 

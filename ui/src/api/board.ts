@@ -30,7 +30,7 @@ const SILENCE = 25_000;
 const RETRY = 2000;
 
 // biome-ignore format: a list
-const EMPTY: Board = { pairs: [], zones: [], vms: [], groups: [], instances: [], applications: [], globalGroups: [], operations: [], components: [], events: [], findings: [], gaps: [], plans: [], runs: [], planGaps: [], outages: [], offers: [], returns: [] };
+const EMPTY: Board = { pairs: [], zones: [], vms: [], groups: [], instances: [], applications: [], globalGroups: [], operations: [], components: [], events: [], findings: [], gaps: [], plans: [], runs: [], planGaps: [], outages: [], offers: [], returns: [], obstacles: [] };
 
 let live: Live = { engines: [] };
 let skew = 0;

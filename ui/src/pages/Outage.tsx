@@ -9,7 +9,7 @@ import { byId, Listing } from "../parts/Listing";
 import { Sentences } from "../parts/Message";
 import { Screen, Section } from "../parts/Screen";
 import { Verdict } from "../parts/Verdict";
-import { pageOfOperation, subjects, worstFirst } from "../subjects";
+import { nameOf, pageOfOperation, subjects, worstFirst } from "../subjects";
 import { Return } from "../tables/Return";
 import { Subjects } from "../tables/Subjects";
 import { count, few } from "../units";
@@ -32,6 +32,18 @@ function notStarted({ recoveries, failovers }: Schema["Outage"], refusals: Refus
 
 const UNKNOWN = "It was not requested, or was refused. The button in the banner checks it again.";
 
+function Obstacles({ of: { cordonedNodes, blocked } }: { of: Schema["Obstacles"] }) {
+  const cordons = cordonedNodes.map(
+    ({ cluster, name }) =>
+      `Node ${name} on ${cluster} is cordoned, and a VM has to start on it. Run: kubectl --context ${cluster} uncordon ${name}`,
+  );
+  return (
+    <Alert isInline variant="warning" component="h2" title="Fix this first">
+      <Sentences of={[...cordons, ...blocked.map(({ id, cause }) => `${nameOf(id)}: ${cause}`)]} />
+    </Alert>
+  );
+}
+
 export function OutagePage() {
   const [board, { cluster }] = [useBoard(), useParams()];
   const refusals: Refusals = useLocation().state ?? {};
@@ -48,6 +60,7 @@ export function OutagePage() {
         {way && <Return site={way} />}
       </Screen>
     );
+  const obstacles = board.obstacles.find(({ id }) => id === cluster);
   const rows: Row[] = [...outage.failovers, ...notStarted(outage, refusals)];
   const ended = new Set([...board.runs, ...board.operations].filter((row) => row.ended).map(byId));
   const failed = rows.filter(
@@ -61,6 +74,7 @@ export function OutagePage() {
   const left = all.filter(({ id, activeCluster }) => stuck.has(id) && activeCluster === cluster);
   return (
     <Screen title={title} about="The failovers continue when you close this page. The banner links back to it.">
+      {obstacles && <Obstacles of={obstacles} />}
       <div role="status" className="section">
         {failed.length > 0 && (
           <Alert

@@ -163,7 +163,11 @@ fn synced(request: &ProtectionRequest) -> Option<String> {
 }
 
 pub fn progress(request: &ProtectionRequest) -> Line {
-    let state = format!("{} {}", phase(request), synced(request).unwrap_or_default());
+    let state = format!(
+        "{} {}",
+        phase(request).title(),
+        synced(request).unwrap_or_default()
+    );
     line(
         &request.vm().to_string(),
         state.trim_end(),
@@ -391,7 +395,7 @@ impl Protect {
             }
         }
         for &there in self.vms.iter().filter_map(|vm| requests.get(vm)) {
-            let step = format!("Keep {}, which is {}.", title(there), phase(there));
+            let step = format!("Keep {}, which is {}.", title(there), phase(there).title());
             let failure = trouble(there).filter(|_| phase(there) == ProtectionPhase::Failed);
             plans.push(plain(
                 there.vm().to_string(),

@@ -60,7 +60,7 @@ fn approved(t: &Terminal, command: &str, approve: &str) -> [String; 2] {
         Running::start(t, watch).says("WaitingForApproval");
         says(
             &t.does("kubectl dr --context west run list"),
-            &["WaitingForApproval"],
+            &["Waiting for approval"],
         );
         says(&last_line_of_status(t), &["run approve"]);
         let approval = typed(t, approve);

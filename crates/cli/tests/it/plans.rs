@@ -157,7 +157,7 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
         &["only disconnected", "created"],
     );
     until_it_asks(&terminal);
-    says(&terminal.does("pgctl run list"), &["WaitingForApproval"]);
+    says(&terminal.does("pgctl run list"), &["Waiting for approval"]);
     page.follow("run abort", &["Aborted by", "On west: db, billing, web."]);
     page.finish();
     assert!(terminal.close());

@@ -1,11 +1,13 @@
 //! The actions that each row of the board offers now. An offer only chooses a request; its proposal judges it.
 
+mod obstacles;
 mod plans;
 mod returns;
 mod workloads;
 
 use std::collections::BTreeMap;
 
+pub use obstacles::Obstacles;
 pub use returns::{Return, ReturnStep};
 
 use crate::action::Action;
@@ -20,6 +22,7 @@ response_types! {
     pub struct Offers {
         pub offers: Vec<RowOffers>,
         pub returns: Vec<Return>,
+        pub obstacles: Vec<Obstacles>,
     }
 
     /// The actions of one row.
@@ -99,7 +102,13 @@ impl Offers {
                 .iter()
                 .map(|plan| (plan.id.clone(), plans::offers(board, plan))),
         );
-        for (id, mut first) in remedies(objects, board) {
+        let (mut actions, mut obstacles) = (Vec::new(), Vec::new());
+        for outage in &board.outages {
+            let mut advice = advise(objects, board, outage, &|_| true);
+            actions.append(&mut advice.actions);
+            obstacles.extend(Obstacles::new(outage, advice));
+        }
+        for (id, mut first) in remedies(actions) {
             let Some(own) = all.get_mut(&id) else {
                 continue;
             };
@@ -118,6 +127,7 @@ impl Offers {
         all.retain(|_, offers| !offers.is_empty());
         Self {
             returns: returns::all(objects, board, &all),
+            obstacles,
             offers: all
                 .into_iter()
                 .map(|(id, offers)| RowOffers { id, offers })
@@ -127,21 +137,19 @@ impl Offers {
 }
 
 /// What `kubectl dr status` advises for the lost sites, by the id that each action names.
-fn remedies(objects: &HubObjects, board: &Board) -> BTreeMap<String, Vec<Offer>> {
+fn remedies(actions: Vec<Action>) -> BTreeMap<String, Vec<Offer>> {
     let mut all = BTreeMap::<String, Vec<Offer>>::new();
-    for outage in &board.outages {
-        for action in advise(objects, board, outage, &|_| true).actions {
-            let (label, id) = match &action {
-                Action::Restore { id, .. } => ("Restore", id.clone()),
-                Action::Failover {
-                    id, force: true, ..
-                } => ("Force a failover", id.clone()),
-                Action::Failover { id, .. } => ("Fail over", id.clone()),
-                _ => continue,
-            };
-            let offer = Offer::new(label, &id, action);
-            all.entry(id).or_default().push(offer);
-        }
+    for action in actions {
+        let (label, id) = match &action {
+            Action::Restore { id, .. } => ("Restore", id.clone()),
+            Action::Failover {
+                id, force: true, ..
+            } => ("Force a failover", id.clone()),
+            Action::Failover { id, .. } => ("Fail over", id.clone()),
+            _ => continue,
+        };
+        let offer = Offer::new(label, &id, action);
+        all.entry(id).or_default().push(offer);
     }
     all
 }

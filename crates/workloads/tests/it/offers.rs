@@ -116,6 +116,19 @@ fn a_group_whose_replica_is_half_copied_is_restored_first() {
 }
 
 #[test]
+fn what_no_request_fixes_is_named_for_its_lost_site() {
+    let mut all = half_copied();
+    let cordon = healthy::condition("StandbyNodeCordoned", "True", "Any", "");
+    all[3]["status"]["conditions"] = json!([cordon]);
+    all[3]["status"]["nodes"] = json!({"east": "e1", "west": "w1"});
+    let site = offered(&all).obstacles.remove(0);
+    assert_eq!((&*site.id, &*site.cordoned_nodes[0].name), ("east", "w1"));
+    assert_eq!(site.blocked[0].id, METRO_GROUP);
+    assert!(site.blocked[0].cause.contains("no recovery point has it"));
+    assert!(offered(&healthy::group("shop", 1)).obstacles.is_empty());
+}
+
+#[test]
 fn a_site_that_is_back_leads_to_the_failback_of_the_plan_or_else_to_the_reprotect() {
     let reprotect = Action::Reprotect {
         id: INSTANCE.into(),

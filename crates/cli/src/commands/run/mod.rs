@@ -269,7 +269,7 @@ async fn list(hub: &Hub) -> anyhow::Result<()> {
     runs.sort_by_key(|run| run.metadata.creation_timestamp.clone());
     hub.print_table(
         &runs,
-        "NAMESPACE NAME MODE TARGET PHASE RTO BY AGE",
+        "NAMESPACE NAME MODE TARGET STATE RTO BY AGE",
         |run| {
             let status = run.status.clone().unwrap_or_default();
             let (namespace, name) = meta::namespace_and_name(&run.metadata);
@@ -278,7 +278,7 @@ async fn list(hub: &Hub) -> anyhow::Result<()> {
                 name.into(),
                 run.spec.mode.to_string(),
                 cell(status.target_cluster),
-                cell(status.phase),
+                run.outcome().state.into(),
                 cell(status.rto_seconds.map(|seconds| format!("{seconds}s"))),
                 cell(run.spec.requested_by.as_ref().map(|user| &user.username)),
                 age(run),
