@@ -175,8 +175,10 @@ const CRASH_POINTS: [&str; 5] = [
     "--story ransomware --every-moment --once --seeds 0..10",
 ];
 
-const SEEDS: [&str; 5] = [
+const SEEDS: [&str; 6] = [
     "--once --seeds 12..60",
+    // On OpenShift.
+    "--once --seeds 1000..1006",
     "--story testudo --once --seeds 8..24",
     "--story ramen --once --seeds 12..36",
     "--story worst-night --seeds 0..3",

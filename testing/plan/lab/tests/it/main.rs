@@ -56,11 +56,15 @@ fn options() -> LabOptions {
 
 /// A lab with the plan operator, in which each engine protects one workload on east.
 async fn lab(engines: Engines) -> Result<(CombinedLab, Planner)> {
+    lab_with(options(), engines).await
+}
+
+async fn lab_with(options: LabOptions, engines: Engines) -> Result<(CombinedLab, Planner)> {
     let own = Options {
         plans: true,
         ..Options::default()
     };
-    let lab = CombinedLab::start(options(), engines, own, CancellationToken::new()).await?;
+    let lab = CombinedLab::start(options, engines, own, CancellationToken::new()).await?;
     if engines.site_recovery {
         protect_vm(&lab).await?;
     }

@@ -29,7 +29,9 @@ async fn namespaces(lab: &CombinedLab) -> Result<Vec<String>> {
 #[tokio::test(start_paused = true)]
 async fn a_scheduled_test_probes_the_copies_cleans_up_and_notes_what_changes_afterwards()
 -> Result<()> {
-    let (lab, planner) = lab(Engines::ALL).await?;
+    let mut options = options();
+    options.platform = farshore_lab::scenario::openshift();
+    let (lab, planner) = lab_with(options, Engines::ALL).await?;
     planner.plans.create(example()?).await?;
     reports(&planner, "Verified", "NeverTested").await?;
     let before = namespaces(&lab).await?;
