@@ -878,3 +878,24 @@ fn a_run_does_nothing_before_it_may() {
     ];
     insta::assert_snapshot!(play(cases));
 }
+
+#[test]
+fn a_probe_runs_as_a_user_that_its_namespace_allows() {
+    for (namespace, with_range, user) in [
+        (Some("shop"), "east Namespace /shop", 65534),
+        (Some("shop"), "west Namespace /shop", 5000),
+        (None, "hub Namespace /plans", 5000),
+    ] {
+        let probe =
+            json!({ "probe": { "namespace": namespace, "host": "example.test", "port": 80 } });
+        let mut world = World::new([step("up", &[], probe), step("db", &["up"], db())]);
+        let annotations = json!({ "openshift.io/sa.scc.uid-range": "5000/100" });
+        world.put(
+            with_range,
+            json!({ "metadata": { "annotations": annotations } }),
+        );
+        world.start("Unplanned");
+        let pod = &world.only("Job")["spec"]["template"]["spec"];
+        assert_eq!(pod["securityContext"]["runAsUser"], user, "{with_range}");
+    }
+}
