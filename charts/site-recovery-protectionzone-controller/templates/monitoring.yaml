@@ -67,7 +67,7 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: {{`"The credential of cluster {{ $labels.cluster }} in zone {{ $labels.zone }} expires within 15 days"`}}
-            description: {{`"Failover needs it. Run: tsrctl zone-credential rotate --zone {{ $labels.zone }} --cluster {{ $labels.cluster }}"`}}
+            description: {{`"Failover needs it. Run: kubectl dr renew site-recovery --site {{ $labels.cluster }}"`}}
             runbook_url: "{{ $docs }}/operations/security.md#rotate-a-credential"
         - alert: SiteRecoveryCertificateExpiring
           expr: siterecovery_webhook_certificate_expiry_timestamp_seconds - time() < 15 * 24 * 3600
