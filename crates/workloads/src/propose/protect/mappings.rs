@@ -44,19 +44,20 @@ impl Mappings {
 
     /// Refuses what is no name, and what could not be reversed.
     pub(super) fn check_input(&self) -> Result<(), Blocker> {
+        let is_class: fn(&str) -> bool = is_name;
         let is_registry: fn(&str) -> bool =
             |text| !text.is_empty() && !text.contains("//") && !text.contains(char::is_whitespace);
         for (field, pairs, is_valid, what) in [
             (
                 STORAGE_CLASSES,
                 &self.storage_classes,
-                is_name as fn(&str) -> bool,
+                is_class,
                 "the name of a StorageClass",
             ),
             (
                 INGRESS_CLASSES,
                 &self.ingress_classes,
-                is_name,
+                is_class,
                 "the name of an IngressClass",
             ),
             (

@@ -667,7 +667,7 @@ fn a_former_primary_awaits_no_sync_of_a_removed_pvc_once_its_own_data_is_saved()
 
 #[test]
 fn a_destination_has_exactly_the_service_annotations_of_its_site() {
-    let mut o = standby();
+    let o = standby();
     let mut destination = written(&decide(&o, now()), REPLICATION_DESTINATION)
         .unwrap()
         .clone();
@@ -675,9 +675,9 @@ fn a_destination_has_exactly_the_service_annotations_of_its_site() {
         destination["spec"]["rsyncTLS"].get("serviceAnnotations"),
         None
     );
-    for spec in o.volsync.spec.iter_mut() {
-        spec.service_annotations = [("internal".into(), "true".into())].into();
-    }
+    let settings =
+        json!({"rdSpec": [{"protectedPVC": data()}], "serviceAnnotations": {"internal": "true"}});
+    let mut o = site(Role::Secondary, None, "west", settings);
     let annotations = |o: &Observed| {
         written(&decide(o, now()), REPLICATION_DESTINATION).unwrap()["spec"]["rsyncTLS"]["serviceAnnotations"].clone()
     };
