@@ -200,10 +200,41 @@ async fn a_claim_that_the_target_cannot_provision_is_named_and_a_static_volume_m
     says(
         &status,
         "TargetPVCNotReady",
-        "PVC data-db-0 of StorageClass \"lab-block\"",
+        "west has no StorageClass lab-block for PVC shop/data-db-0",
     );
-    has(&status, json!({"torn": null, "lastSyncTime": null}));
     let claims = user.objects("west", "PersistentVolumeClaim", "shop");
+    assert!(claims.list("").await?.is_empty());
+
+    // Neither class has a provisioner. So the PVC stays Pending, and follows the mapping when that changes.
+    user.change(
+        "Cluster",
+        "east",
+        json!({"site": {"storageClasses": {"fast": "lab-block"}}}),
+    )
+    .await?;
+    for class in ["other", "lab-block"] {
+        user.change(
+            "Cluster",
+            "west",
+            json!({"site": {"storageClasses": {"fast": class}}}),
+        )
+        .await?;
+        user.until("Cluster", "west", |s| {
+            s.to_string()
+                .contains(&format!("has no StorageClass {class}"))
+        })
+        .await?;
+        user.objects("west", "StorageClass", "")
+            .create(json!({"metadata": {"name": class}, "provisioner": "absent.example"}))
+            .await?;
+        let status = user.sync("DataSync", DATA).await?;
+        says(
+            &status,
+            "TargetPVCNotReady",
+            &format!("PVC data-db-0 of StorageClass \"{class}\""),
+        );
+        has(&status, json!({"torn": null, "lastSyncTime": null}));
+    }
     assert_eq!(claims.get("data-db-0").await?["status"]["phase"], "Pending");
 
     let volume = json!({"metadata": {"name": "by-hand"}, "spec": {
