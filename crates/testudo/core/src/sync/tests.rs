@@ -856,3 +856,46 @@ fn a_backup_of_resources_excludes_what_release_0_2_0_did() {
         "controllerrevisions.apps events events.events.k8s.io leases.coordination.k8s.io"
     );
 }
+
+#[test]
+fn a_restore_follows_what_the_sites_state_in_both_directions() {
+    let env = SyncEnv::new();
+    let clusters = ["east", "west"].map(|name| {
+        let site = json!({
+            "storageClasses": {"fast": format!("{name}-disks")},
+            "registries": {"apps": format!("{name}.example")},
+            "helperImage": format!("{name}.example/busybox"),
+        });
+        farshore_testudo_api::Cluster::new(name, typed(json!({"site": site})))
+    });
+    for (from, to) in [("east", "west"), ("west", "east")] {
+        let run = Run {
+            backup_name: Some("b".into()),
+            ..Run::new(Cause::Repair, from, to, meta::time(env.0.now))
+        };
+        let [data, resources] = [Part::Data, Part::Resources].map(|part| {
+            let request = templates::Request {
+                part,
+                instance: env.0.instance.as_ref().unwrap(),
+                config: env.0.config.as_ref().unwrap(),
+                sites: &Sites::new(&clusters),
+                point: &run,
+                trafficless: None,
+                first: false,
+                drill: None,
+            };
+            json!(templates::restore(&request).unwrap())
+        });
+        let class = &data["resourceModifierRules"][0];
+        assert_eq!(
+            class["conditions"]["matches"][0]["value"],
+            format!("{from}-disks")
+        );
+        assert_eq!(class["patches"][0]["value"], format!("{to}-disks"));
+        assert!(data.to_string().contains(&format!("{to}.example/busybox")));
+        assert_eq!(
+            resources["imageRewrites"],
+            json!([{"sourcePrefix": format!("{from}.example"), "targetPrefix": format!("{to}.example")}])
+        );
+    }
+}
