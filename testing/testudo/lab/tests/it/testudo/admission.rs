@@ -19,9 +19,6 @@ async fn plain_credentials_and_deprecated_kinds_are_accepted_with_a_warning() ->
         ("Cluster", "clusters", json!({"kubeConfig": "hunter22"}), Some("set kubeConfigSecretRef")),
         ("Cluster", "clusters", json!({"endpoint": "https://east", "token": "hunter22"}), Some("set kubeConfigSecretRef")),
         ("Cluster", "clusters", json!({"kubeConfigSecretRef": {"name": "s"}}), None),
-        ("Cluster", "clusters", json!({"kubeConfigSecretRef": {"name": "s"}, "site": {"storageClasses": {"a": "gp3", "b": "gp3"}}}), Some("only one key")),
-        ("Cluster", "clusters", json!({"kubeConfigSecretRef": {"name": "s"}, "site": {"registries": {"a": "https://east.example"}}}), Some("spec.site.registries")),
-        ("Cluster", "clusters", json!({"kubeConfigSecretRef": {"name": "s"}, "site": {"registries": {"a": "east.example:5000/shop", "b": "east.example"}}}), None),
         ("StorageRepository", "storagerepositories", store(json!({"accessKey": "a", "secretKey": "hunter22"})), Some("set credentialSecretRef")),
         ("StorageRepository", "storagerepositories", store(json!({"credentialSecretRef": {"name": "s"}})), None),
         ("DisasterPolicy", "disasterpolicies", policy("*/90 * * * *"), Some("@every 90m")),
@@ -53,6 +50,21 @@ async fn plain_credentials_and_deprecated_kinds_are_accepted_with_a_warning() ->
                 && !said.contains("hunter22"),
             "{object}: {said}"
         );
+    }
+
+    #[rustfmt::skip]
+    let sites = [
+        (json!({"storageClasses": {"a": "gp3", "b": "gp3"}}), Some("only one key")),
+        (json!({"registries": {"a": "https://east.example"}}), Some("spec.site.registries")),
+        (json!({"registries": {"a": "east.example:5000/shop", "b": "east.example"}}), None),
+    ];
+    for (site, expected) in sites {
+        let changed = user.change("Cluster", "east", json!({"site": site})).await;
+        match (changed, expected) {
+            (Ok(_), None) => {}
+            (Err(why), Some(words)) if format!("{why:?}").contains(words) => {}
+            (changed, _) => panic!("{site}: {changed:?}"),
+        }
     }
     Ok(())
 }
