@@ -23,9 +23,8 @@ const TO_REQUEST: SignedDuration = SignedDuration::from_mins(10);
 
 pub(super) fn named(restore: &RecoveryRun, way: WayBack) -> Failback {
     let (name, uid) = (meta::name(&restore.metadata), meta::uid(&restore.metadata));
-    let prefix = format!("{name:.50}");
     Failback {
-        run: format!("{}-back-{uid:.5}", prefix.trim_end_matches(['-', '.'])),
+        run: format!("{}-back-{uid:.5}", farshore_common::names::cut(name, 50)),
         cluster: way.cluster,
         steps: way.steps,
     }
