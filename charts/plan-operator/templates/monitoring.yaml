@@ -86,7 +86,7 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: {{`"The credential of RecoveryPlan {{ or $labels.exported_namespace $labels.namespace }}/{{ $labels.plan }} for {{ $labels.cluster }} is rejected, or expires soon"`}}
-            description: "Its runs need it. The condition CredentialProblem has the cause."
+            description: {{`"Its runs need it. The condition CredentialProblem.{{ $labels.cluster }} has the cause."`}}
             runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#recovery-plans"
         - alert: RecoveryPlanOperatorDown
           expr: absent(farshore_build_info{process="plan-operator"})
