@@ -34,7 +34,7 @@ pub struct Rotate {
     cluster: String,
     #[command(flatten)]
     source: Source,
-    /// Lifetime of the new token, or `never` [default: the old token's]
+    /// Lifetime of the new token, or `never` [default: the old token's; never if that is the cluster's limit, and less than 90d]
     #[arg(long, value_name = "DURATION", value_parser = Lifetime::parse)]
     token_ttl: Option<Lifetime>,
     /// Address at which the hub reaches the cluster [default: the stored one]

@@ -163,6 +163,14 @@ impl TokenRequest<'_> {
                     }
                 }
             }
+            Some(limit) if limit < seconds => {
+                output::note(&format!(
+                    "warning: {} shortened the token's lifetime to {}. Renew it before then",
+                    self.site.name,
+                    time::short(limit)
+                ));
+                return Ok(first);
+            }
             _ if seconds < asked => self.create(Some(seconds)).await,
             _ => return Ok(first),
         };

@@ -49,11 +49,14 @@ pub fn resized(asked: &Asked<Value>) -> Verdict {
     let is_state = owners(old)
         .iter()
         .any(|owner| volumes::state_backing(owner.name) == backing);
-    let advice = match is_state {
-        true => "replicated TPM and EFI state has a fixed size".to_owned(),
-        false => format!(
-            "to enlarge the disk, raise the request of PersistentVolumeClaim {backing} on the VM's primary cluster"
-        ),
+    // The frontend of a claim with a very long name has only the start of that name.
+    let more = if backing.len() > 200 { "..." } else { "" };
+    let advice = if is_state {
+        "replicated TPM and EFI state has a fixed size".to_owned()
+    } else {
+        format!(
+            "to enlarge the disk, raise the request of PersistentVolumeClaim {backing:.200}{more} on the VM's primary cluster"
+        )
     };
     let message = format!(
         "PersistentVolumeClaim {} is a DRBD device of Site Recovery; {advice}",
