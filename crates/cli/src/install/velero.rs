@@ -12,13 +12,19 @@ pub const DEPLOYMENTS: &str = "/apis/apps/v1/deployments?fieldSelector=metadata.
 pub const DEFAULT_NAMESPACE: &str = "velero";
 /// Where OpenShift's operator OADP runs it.
 pub const OADP_NAMESPACE: &str = "openshift-adp";
+/// Advanced Cluster Management and the Migration Toolkit for Containers run one for their own use.
+const PRIVATE_NAMESPACES: [&str; 2] = ["open-cluster-management-backup", "openshift-migration"];
 
-/// The one for applications. Products such as Advanced Cluster Management run another in a namespace of their own.
+/// The one for applications.
 pub fn choose(deployments: &[Value]) -> Option<&Value> {
     let usual = [DEFAULT_NAMESPACE, OADP_NAMESPACE]
         .into_iter()
         .find_map(|home| deployments.iter().find(|server| namespace(*server) == home));
-    usual.or(deployments.first())
+    usual.or_else(|| {
+        deployments
+            .iter()
+            .find(|server| !PRIVATE_NAMESPACES.contains(&namespace(*server)))
+    })
 }
 
 pub fn is_of_oadp(deployment: &Value) -> bool {
@@ -45,8 +51,8 @@ mod tests {
                 .map(|home| json!({"metadata": {"namespace": home}}));
             choose(&Vec::from_iter(all)).map(|server| namespace(server).to_owned())
         };
-        let other = "open-cluster-management-backup";
-        assert_eq!(chosen(&[]), None);
+        let other = "backups";
+        assert_eq!(chosen(&["open-cluster-management-backup"]), None);
         assert_eq!(chosen(&[other]).unwrap(), other);
         assert_eq!(chosen(&[other, "openshift-adp"]).unwrap(), "openshift-adp");
         assert_eq!(chosen(&["openshift-adp", "velero"]).unwrap(), "velero");
