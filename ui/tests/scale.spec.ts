@@ -1,7 +1,7 @@
 // A hub without operators, whose objects are written here: a thousand VMs, and names that no operator would let through.
 
 import { type APIRequestContext, expect, request } from "@playwright/test";
-import { confirm, figure, go, isUnavailable, logIn, look, row, test } from "./browser";
+import { confirm, figure, go, isUnavailable, logIn, look, notice, row, test } from "./browser";
 import { Lab } from "./lab";
 
 const lab = new Lab();
@@ -182,7 +182,8 @@ test("one confirmation requests the failover of all 200 groups of a lost site", 
   await logIn(page, lab);
   await page.getByRole("alert").getByRole("button", { name: "Fail over 200 workloads" }).click();
   await expect(page.getByRole("dialog")).toContainText("1–10 of 201");
-  await expect(row(page, "failovers", "group-0")).toContainText(/Data at risk: .*Steps unknown/);
+  await expect(row(page, "failovers", "group-0")).toContainText("Steps unknown");
+  await expect(notice(page, "Data at risk")).toContainText("group-0: ");
   await look(page, "many-planned");
   await confirm(page, "Fail over 200 workloads", "east");
   await expect(page.getByRole("alert")).toContainText("Failing over: 200.");
