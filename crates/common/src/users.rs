@@ -235,9 +235,8 @@ impl<T: Object> Pair<'_, T> {
                 words::list(&holders)
             ),
         );
-        let problem = problem.advise(accept).advise(reassign_warning(&holders));
         Some(RangeProblem {
-            problem: problem.run(self.reassign(&holders)),
+            problem: self.reassign(problem.advise(accept), &holders, ""),
             prevents_start: false,
         })
     }
@@ -261,25 +260,35 @@ impl<T: Object> Pair<'_, T> {
             "Namespace {} has the source's range or SELinux level there",
             words::list(&holders)
         );
-        let problem = problem.advise(taken).advise(reassign_warning(&holders));
-        problem.run(format!("{} && {copy}", self.reassign(&holders)))
+        self.reassign(problem.advise(taken), &holders, &format!(" && {copy}"))
     }
 
-    /// The command after which OpenShift assigns new ranges to these namespaces.
-    fn reassign(&self, namespaces: &[&str]) -> String {
-        format!(
-            "kubectl --context {} annotate namespace {} {UID_RANGE}- {GROUPS}- {LEVEL}-",
-            shell(self.target),
-            Vec::from_iter(namespaces.iter().map(|namespace| shell(namespace))).join(" ")
-        )
+    /// Adds the command after which OpenShift assigns new ranges to the `holders`, followed by `then`.
+    fn reassign(&self, problem: Problem, holders: &[&str], then: &str) -> Problem {
+        let kubectl = format!("kubectl --context {}", shell(self.target));
+        if holders.iter().copied().any(is_of_platform) {
+            let advice = format!(
+                "OpenShift's own namespaces must keep their ranges, so give namespace {} ranges that are free on both sites, and change the owner of its files",
+                self.wanted.namespace
+            );
+            let list = format!("{kubectl} get namespaces -o yaml | grep -F {PREFIX}");
+            return problem.advise(advice).run(list);
+        }
+        let warning = format!(
+            "The command gives namespace {} a new range: you must then restart its pods, and change the owner of its files",
+            words::list(holders)
+        );
+        let names = Vec::from_iter(holders.iter().copied().map(shell)).join(" ");
+        problem.advise(warning).run(format!(
+            "{kubectl} annotate namespace {names} {UID_RANGE}- {GROUPS}- {LEVEL}-{then}"
+        ))
     }
 }
 
-fn reassign_warning(namespaces: &[&str]) -> String {
-    format!(
-        "The command gives namespace {} a new range: you must then restart its pods, and change the owner of its files",
-        words::list(namespaces)
-    )
+fn is_of_platform(namespace: &str) -> bool {
+    matches!(namespace, "default" | "openshift")
+        || namespace.starts_with("openshift-")
+        || namespace.starts_with("kube-")
 }
 
 #[cfg(test)]
@@ -366,6 +375,15 @@ mod tests {
                 "kubectl --context west annotate namespace other {UID_RANGE}- {GROUPS}- {LEVEL}- && {copy}"
             )
         );
+    }
+
+    #[test]
+    fn no_command_takes_the_range_of_openshifts_own_namespace() {
+        let platform = namespace("openshift-monitoring", "5000/100", "s0:c2,c1");
+        for own in [shop(), namespace("shop", "7000/100", "s0:c3,c1")] {
+            let found = problem(&[own, platform.clone()], true, "").unwrap();
+            assert!(!found.problem.command.unwrap().contains("annotate"));
+        }
     }
 
     #[test]
