@@ -339,8 +339,10 @@ impl Zones {
         let bundle = bundle
             .or_else(|| known.map(|known| known.inputs.bundle.clone()))
             .unwrap_or_else(|| wanted::NO_BUNDLE.to_owned());
+        let entry = cluster.and_then(|cluster| observed.zone.cluster(&cluster.name));
         let inputs = Inputs {
             openshift,
+            registry: entry.and_then(|entry| entry.image_registry.clone()),
             api_versions,
             asked,
             webhooks: self.state.values.has_webhooks(),

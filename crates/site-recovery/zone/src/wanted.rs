@@ -31,6 +31,8 @@ pub struct Inputs {
     /// zone's manager is there, where that is known.
     pub trusts: Option<String>,
     pub openshift: bool,
+    /// The cluster's own registry, if it has one.
+    pub registry: Option<String>,
     /// What the chart may create of the kinds that not every cluster has.
     pub api_versions: Vec<String>,
     /// The values that follow from the zone's spec.
@@ -45,6 +47,7 @@ impl Inputs {
             bundle: NO_BUNDLE.into(),
             trusts: None,
             openshift: true,
+            registry: None,
             api_versions,
             asked: json!({"anchor": {"priorityClassName": ANCHOR_PRIORITY_CLASS, "createPriorityClass": true}}),
         }
@@ -92,9 +95,7 @@ pub fn render(
             own["openshift"] = inputs.openshift.into();
             own["webhook"]["managerUsers"] = inputs.trusts.as_deref().unwrap_or_default().into();
             let release = Release::new(WORKLOAD_NAMESPACE, WORKLOAD_RELEASE);
-            let registry = zone
-                .cluster(cluster)
-                .and_then(|entry| entry.image_registry.as_deref());
+            let registry = inputs.registry.as_deref();
             let values = given.of_workload(&merged(&inputs.asked, &own), registry);
             (WORKLOAD_CONTROL_PLANE, release, values)
         }

@@ -101,6 +101,27 @@ async fn both_stacks_are_installed_with_the_documented_names() {
             "ReplicationCertificatesReady"
         ]
     );
+
+    // A cluster's own registry applies to a stack that is installed already, and to no other.
+    let mut spec = zone.spec;
+    spec.clusters[1].image_registry = Some("west.example".into());
+    let patch = Patch::Merge(json!({"spec": {"clusters": spec.clusters}}));
+    world
+        .api::<farshore_site_recovery_api::ProtectionZone>("hub", "dr-metro1")
+        .patch("metro1", &PatchParams::default(), &patch)
+        .await
+        .unwrap();
+    let pulls_from_west = async |cluster: &str| {
+        let deployments = world.api::<Deployment>(cluster, "trilio-site-recovery-system");
+        let found = deployments.get("workload-control-plane").await.unwrap();
+        json!(found.spec).to_string().contains("west.example/")
+    };
+    world
+        .until("west's registry", || async {
+            pulls_from_west("west").await.then_some(())
+        })
+        .await;
+    assert!(!pulls_from_west("east").await);
 }
 
 #[tokio::test(start_paused = true)]
