@@ -29,7 +29,7 @@ fn with_condition(condition: &Value) -> Vec<(HubObjects, &'static str)> {
 #[test]
 fn every_type_of_condition_is_a_finding_in_every_engine_unless_it_is_known_to_be_healthy() {
     // The reference's words include the reasons, which stand for the types of a later release.
-    let reference = include_str!("../../../../docs/reference/conditions.md");
+    let reference = include_str!("../../../../../docs/reference/conditions.md");
     let words = reference.split('`').skip(1).step_by(2);
     let is_name = |word: &&str| {
         word.starts_with(char::is_uppercase) && word.chars().all(char::is_alphanumeric)
