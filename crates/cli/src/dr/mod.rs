@@ -154,7 +154,7 @@ enum Command {
     #[command(alias = "get")]
     Status(WithSelector<status::Status>),
     /// Protect VMs, namespaces or an application
-    Protect(WithArgs<protect::Protect>),
+    Protect(Box<WithArgs<protect::Protect>>),
     /// Stop protecting workloads; they keep their data
     Unprotect(WithArgs<unprotect::Unprotect>),
     /// Create a recovery plan
