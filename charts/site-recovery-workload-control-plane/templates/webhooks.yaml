@@ -25,7 +25,7 @@ webhooks:
       - name: is-not-a-role-change-by-the-manager
         expression: >-
           !(request.userInfo.username in {{ toJson . }}.split(',')) ||
-          oldObject == null || object.spec.roleEpoch <= oldObject.spec.roleEpoch
+          request.operation == 'CREATE' || object.spec.roleEpoch <= oldObject.spec.roleEpoch
     {{- end }}
     clientConfig:
       caBundle: {{ .Values.webhook.caBundle }}

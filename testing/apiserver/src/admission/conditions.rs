@@ -13,19 +13,22 @@ pub(super) fn hold(
     request: &Value,
     ask: Ask<'_>,
 ) -> Result<bool, String> {
-    let seen = |value: Option<&Value>| condition::of(value.unwrap_or(&Value::Null));
-    let mut unconverted = [("object", object), ("oldObject", old)].map(Some);
-    let mut variables = vec![
+    let of_request = [
         ("request", condition::of(request)),
         ("authorizer", authorizer::of(about(request))),
     ];
     let mut failures = Vec::new();
     for condition in conditions {
         let expression = condition["expression"].as_str().unwrap_or("");
-        // Often a condition on the user decides first, and converting an object costs more than that.
-        for slot in &mut unconverted {
-            let named = slot.take_if(|(name, _)| expression.contains(*name));
-            variables.extend(named.map(|(name, value)| (name, seen(value))));
+        let mut variables = of_request.to_vec();
+        // Converting a whole object costs far more than a condition does.
+        for (name, value) in [("object", object), ("oldObject", old)] {
+            let paths = selections(expression, name);
+            if !paths.is_empty() {
+                let paths = Vec::from_iter(paths.iter().map(Vec::as_slice));
+                let part = part(value.unwrap_or(&Value::Null), &paths);
+                variables.push((name, condition::of(&part)));
+            }
         }
         let why = match condition::holds(expression, &variables, ask) {
             Ok(true) => continue,
@@ -41,6 +44,38 @@ pub(super) fn hold(
         [only] => Err(only.clone()),
         many => Err(format!("[{}]", many.join(", "))),
     }
+}
+
+/// For each place where an expression names a variable, the fields that it selects there.
+fn selections<'a>(expression: &'a str, variable: &str) -> Vec<Vec<&'a str>> {
+    let after = |(at, _)| {
+        let rest = &expression[at + variable.len()..];
+        let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != '.');
+        let (chain, rest) = rest.split_at(end.unwrap_or(rest.len()));
+        let mut path = Vec::from_iter(chain.split('.').skip(1));
+        // The last part is a function, or is spelled in another way.
+        if rest.trim_start().starts_with('(') || chain.ends_with('.') {
+            path.pop();
+        }
+        path
+    };
+    expression.match_indices(variable).map(after).collect()
+}
+
+/// A value with only what is at these paths.
+fn part(value: &Value, paths: &[&[&str]]) -> Value {
+    let Some(fields) = value.as_object() else {
+        return value.clone();
+    };
+    if paths.iter().any(|path| path.is_empty()) {
+        return value.clone();
+    }
+    let selected = fields.iter().filter_map(|(key, field)| {
+        let below = paths.iter().filter(|path| path[0] == key);
+        let below = Vec::from_iter(below.map(|path| &path[1..]));
+        (!below.is_empty()).then(|| (key.clone(), part(field, &below)))
+    });
+    Value::Object(selected.collect())
 }
 
 /// The request itself, as `authorizer.requestResource` asks about it.
@@ -193,6 +228,24 @@ mod tests {
             &nobody,
         );
         assert_eq!(held, Ok(true));
+    }
+
+    #[test]
+    fn a_condition_sees_all_that_it_selects() {
+        let object = json!({"metadata": {"name": "ab"}, "spec": {"n": 3, "m": {"a-b": 1}}});
+        for expression in [
+            "object.metadata.name.endsWith('b') && object.spec.n == 3",
+            "object.spec.size() == 2 && object.size () == 2",
+            "object.spec.m['a-b'] == 1 && object['spec'].n == 3",
+            "object.spec.?n.orValue(0) == 3",
+            "object .spec. n == 3",
+            "has(object.spec.n) && !has(object.spec.x) && !has(object.status)",
+            "object.spec.all(key, key.size() == 1) && 'm' in object.spec",
+        ] {
+            let all = conditions(&[expression]);
+            let held = hold(&all, Some(&object), None, &json!({}), &nobody);
+            assert_eq!(held, Ok(true), "{expression}");
+        }
     }
 
     #[test]

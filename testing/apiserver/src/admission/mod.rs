@@ -169,14 +169,14 @@ impl Attributes<'_> {
         if hooks.is_empty() {
             return Ok(None);
         }
-        let mut current = object.cloned();
-        let mut changed = false;
+        let mut changed: Option<Value> = None;
         // Those that asked to be called again and have run since the last change, and those that have to.
         let mut invoked = BTreeSet::new();
         let mut again = BTreeSet::new();
         for round in 0..2 {
             for (index, hook) in hooks.iter().enumerate() {
-                let invocation = self.invocation(hook, current.as_ref(), old).await?;
+                let current = changed.as_ref().or(object);
+                let invocation = self.invocation(hook, current, old).await?;
                 let Some(invocation) = invocation else {
                     continue;
                 };
@@ -184,11 +184,10 @@ impl Attributes<'_> {
                     continue;
                 }
                 let outcome = self
-                    .ask_mutating(hook, &invocation, current.as_ref(), old, warnings)
+                    .ask_mutating(hook, &invocation, current, old, warnings)
                     .await;
                 if let Ok(Some(new)) = &outcome {
-                    current = Some(new.clone());
-                    changed = true;
+                    changed = Some(new.clone());
                     again.append(&mut invoked);
                 }
                 if hook.reinvoke {
@@ -198,11 +197,11 @@ impl Attributes<'_> {
                     self.fail(hook, failure)?;
                 }
             }
-            if !changed {
+            if changed.is_none() {
                 break;
             }
         }
-        Ok(current.filter(|_| changed))
+        Ok(changed)
     }
 
     /// Asks the validating webhooks, all at once.
