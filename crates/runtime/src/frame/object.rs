@@ -199,9 +199,14 @@ impl Object {
     /// The object as a `T` of the reader's own. JSON trees are not kept: they take ten times the memory of their text.
     pub fn owned<T: Readable>(&self) -> Result<T, Cause> {
         match self.decoded.is_none() || TypeId::of::<T>() == TypeId::of::<Value>() {
-            true => self.parse(&self.json()),
+            true => self.unkept(),
             false => self.shared().map(Arc::unwrap_or_clone),
         }
+    }
+
+    /// The object as a `T` that no other reader gets.
+    pub fn unkept<T: Readable>(&self) -> Result<T, Cause> {
+        self.parse(&self.json())
     }
 
     fn known(&self, type_: TypeId) -> Option<Decoded> {

@@ -36,6 +36,12 @@ impl<T: Readable> Objects<T> {
     pub fn shared(self) -> Objects<Arc<T>> {
         Objects(self.0, Object::shared)
     }
+
+    /// Decodes an object for each read. That spares the cache's memory for a type that is read seldom.
+    #[must_use]
+    pub fn unkept(self) -> Self {
+        Self(self.0, Object::unkept)
+    }
 }
 
 impl<T> Objects<T> {

@@ -41,6 +41,8 @@ const NODE_VALID: Duration = Duration::from_secs(2);
 
 /// How long the zone counts as failing over after a round of a failover. The next round comes sooner.
 const ROUND_VALID: Duration = Duration::from_secs(15);
+/// How long the members of a large group are not looked at while they stop. A stop that takes longer waits for its guests.
+const LARGE_STOP: Duration = Duration::from_secs(30);
 
 /// The workload clusters, by name.
 pub type Clusters = BTreeMap<String, ClusterClient>;
@@ -63,6 +65,8 @@ pub struct Hub {
     moved: Arc<Mutex<BTreeMap<String, Instant>>>,
     /// The same while it promotes the disks and starts the VMs of a large group.
     starting: Arc<Mutex<BTreeMap<String, Instant>>>,
+    /// Until when each ProtectionRequest of a large group that is stopping waits for its role change.
+    stopping: Arc<Mutex<BTreeMap<String, Instant>>>,
     pub(crate) heartbeats: Arc<Heartbeats>,
     pub(crate) findings: Arc<Findings>,
     pub(crate) site_access: Arc<SiteLocks>,
@@ -144,6 +148,7 @@ impl Hub {
             claims: Arc::default(),
             moved: Arc::default(),
             starting: Arc::default(),
+            stopping: Arc::default(),
             heartbeats: Arc::default(),
             findings: Arc::default(),
             site_access: Arc::default(),
@@ -342,6 +347,24 @@ impl Hub {
     pub fn is_failing_over(&self) -> bool {
         let (now, moved) = (Instant::now(), lock(&self.moved));
         moved.values().any(|at| now - *at < ROUND_VALID)
+    }
+
+    /// Notes that a planned failover begins to stop the VMs of these many ProtectionRequests.
+    pub fn note_large_stop(&self, members: impl IntoIterator<Item = String>) {
+        let (now, mut stopping) = (Instant::now(), lock(&self.stopping));
+        stopping.retain(|_, end| now < *end);
+        stopping.extend(members.into_iter().map(|name| (name, now + LARGE_STOP)));
+    }
+
+    /// How long this ProtectionRequest may still wait for its role change, unless it has `other_work`, which ends the wait.
+    pub fn wait_for_role_change(&self, request: &str, other_work: bool) -> Option<Duration> {
+        let mut stopping = lock(&self.stopping);
+        let rest = stopping.get(request)?.duration_since(Instant::now());
+        if other_work || rest.is_zero() {
+            stopping.remove(request);
+            return None;
+        }
+        Some(rest)
     }
 
     /// Notes whether a failover is starting the VMs of these many ProtectionRequests. They are woken when that ends.

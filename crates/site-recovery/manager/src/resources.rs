@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use farshore_common::{Seen, meta, object};
+use farshore_common::{Seen, meta};
 use farshore_runtime::frame::{ClusterClient, Objects};
 use farshore_site_recovery_api::conditions::resource as condition;
 use farshore_site_recovery_api::meta::labels;
@@ -12,7 +12,6 @@ use farshore_site_recovery_api::zone_settings::annotations::HUB_COPY;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest, VmRef};
 use farshore_site_recovery_core::kinds::DRBD_RESOURCE;
 use serde::Deserialize;
-use serde_json::Value;
 
 use crate::hub::Hub;
 use crate::indexes::RESOURCE_BY_VM;
@@ -80,20 +79,9 @@ pub async fn of<'a>(
     all.look_some("", ours).await.map_into(BTreeMap::from_iter)
 }
 
-/// One whole resource.
-pub async fn whole(all: &Objects<Value>, name: &str) -> Seen<DRBDResource> {
-    match all.look(name).await {
-        Seen::Absent => Seen::Absent,
-        Seen::Unknown(cause) => Seen::Unknown(cause),
-        Seen::Present(found) => match DRBDResource::deserialize(&found) {
-            Ok(resource) => Seen::Present(resource),
-            Err(why) => {
-                let name = object::name(&found);
-                let text = format!("object {name} cannot be decoded ({why}); correct or delete it");
-                Seen::Unknown(text.into())
-            }
-        },
-    }
+/// The resources of a namespace, with all their fields.
+pub fn whole(cluster: &ClusterClient, namespace: &str) -> Objects<DRBDResource> {
+    cluster.view(DRBD_RESOURCE, namespace).unkept()
 }
 
 #[cfg(test)]

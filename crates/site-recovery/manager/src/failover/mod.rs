@@ -218,11 +218,20 @@ async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue,
         if let Some(StoppingOnSource | PromotingTarget | StartingOnTarget) = decision.status.state {
             hub.note_failover(members());
         }
+        let is_large = seen.members.len() > LARGE_GROUP;
+        let stops = Some(StoppingOnSource);
+        if is_large
+            && !unplanned::is(&seen)
+            && decision.status.state == stops
+            && before.state != stops
+        {
+            hub.note_large_stop(members());
+        }
         let is_starting = matches!(
             decision.status.state,
             Some(PromotingTarget | StartingOnTarget)
         ) && !conditions::is_true(&decision.status.conditions, TARGET_RUNNING);
-        hub.note_large_start(members(), is_starting && seen.members.len() > LARGE_GROUP);
+        hub.note_large_start(members(), is_starting && is_large);
     }
     let requests = hub.objects::<FailoverRequest>();
     let requests = match decision.notes.is_empty() && before.state != Some(Validating) {

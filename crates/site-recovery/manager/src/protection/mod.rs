@@ -85,6 +85,14 @@ fn is_down(request: &ProtectionRequest) -> bool {
     request.condition(VM_STOPPED).is_some()
 }
 
+/// Whether the request is Protected as its spec says, and stays.
+fn is_settled(request: &ProtectionRequest) -> bool {
+    request.status.as_ref().is_some_and(|status| {
+        status.phase == Some(ProtectionPhase::Protected)
+            && status.observed_generation == request.metadata.generation
+    }) && request.metadata.deletion_timestamp.is_none()
+}
+
 /// Whether an unplanned failover has chosen the request's source.
 fn is_forced(request: &ProtectionRequest) -> bool {
     roles::is_forced(
@@ -94,6 +102,11 @@ fn is_forced(request: &ProtectionRequest) -> bool {
 }
 
 async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeue, ReconcileError> {
+    // The stop wakes each member, and its role change then reads the same again. That also takes the VM's last edits along.
+    let name = meta::name(&request.metadata);
+    if let Some(rest) = cx.hub.wait_for_role_change(name, !is_settled(&request)) {
+        return Ok(Requeue::After(rest));
+    }
     if let Some(requeue) = role_change::run(&cx.hub, &request).await? {
         return Ok(requeue);
     }

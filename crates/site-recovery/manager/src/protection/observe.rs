@@ -496,10 +496,8 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
         return Side::unreachable(cause);
     }
     let name = names::drbd_resource(&seen.zone_namespace_uid, &vm);
-    let all = cluster
-        .json(DRBD_RESOURCE, &vm.namespace)
-        .evidence(RESOURCES);
-    let resource = resources::whole(&all, &name).await;
+    let all = resources::whole(cluster, &vm.namespace).evidence(RESOURCES);
+    let resource = all.look(&name).await;
     let mut side = Side {
         vm: machine,
         vmi,

@@ -4,7 +4,6 @@ use farshore_common::meta;
 use farshore_runtime::frame::Evidence;
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::{ProtectionRequest, names};
-use farshore_site_recovery_core::kinds::DRBD_RESOURCE;
 use farshore_site_recovery_core::protection::Side;
 use farshore_site_recovery_core::protection::pair::role_change::{Next, RoleChange};
 
@@ -26,7 +25,7 @@ pub async fn run(
     let clusters = hub.clusters(hub.read_zone().await?.as_ref()).await;
     let name = names::drbd_resource(hub.namespace_uid().await?, &request.vm());
     let on = |cluster: &str| {
-        let all = named(&clusters, cluster)?.json(DRBD_RESOURCE, &request.spec.vm_namespace);
+        let all = whole(named(&clusters, cluster)?, &request.spec.vm_namespace);
         Ok::<_, ReconcileError>(all.evidence(RESOURCES))
     };
     // A cluster that does not answer would be waited for twice.
@@ -39,7 +38,7 @@ pub async fn run(
         resource,
         ..Side::unread()
     };
-    let (source, target) = (whole(&source, &name).await, whole(&target, &name).await);
+    let (source, target) = (source.look(&name).await, target.look(&name).await);
     match change.next(&side(source), &side(target)) {
         None => return Ok(None),
         Some(Next::Wait) => {}
