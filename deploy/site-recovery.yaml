@@ -129,6 +129,18 @@ rules:
   - patch
   - delete
 - apiGroups:
+  - monitoring.coreos.com
+  resourceNames:
+  - site-recovery-manager
+  resources:
+  - podmonitors
+  - prometheusrules
+  verbs:
+  - get
+  - create
+  - patch
+  - delete
+- apiGroups:
   - siterecovery.trilio.io
   resources:
   - drbdreplicationpolicies
@@ -726,6 +738,10 @@ spec:
               registry: "registry.example/farshore"
               tag: "0.4.0"
               pullPolicy: IfNotPresent
+        - name: MANAGER_MONITORING
+          value: |
+            enabled: auto
+            runbookBaseURL: "docs"
         - name: METRICS_ADDRESS
           value: 0.0.0.0:8080
         image: registry.example/farshore/protectionzone:0.4.0
@@ -892,6 +908,9 @@ spec:
     reason: Forbidden
   - expression: "request.resource.resource != 'protectionzones' || (has(object.spec) && has(object.spec.moduleLoader) ? [object.spec.moduleLoader] : []).all(v, (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.moduleLoader) ? [oldObject.spec.moduleLoader] : [])) || variables.getSecrets)"
     message: to set spec.moduleLoader, you need the verb get on secrets
+    reason: Forbidden
+  - expression: "request.resource.resource != 'protectionzones' || (has(object.spec) && has(object.spec.clusters) ? object.spec.clusters : []).filter(item, has(item.imageRegistry)).map(item, item.imageRegistry).all(v, (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.clusters) ? oldObject.spec.clusters : []).filter(item, has(item.imageRegistry)).map(item, item.imageRegistry)) || variables.getSecrets)"
+    message: to set spec.clusters[].imageRegistry, you need the verb get on secrets
     reason: Forbidden
   - expression: "request.resource.resource != 'restorerequests' || (oldObject == null ? (has(object.metadata.annotations) && 'farshore/requested-by' in object.metadata.annotations ? object.metadata.annotations['farshore/requested-by'] : '') in ['', request.userInfo.username] : (has(object.metadata.annotations) && 'farshore/requested-by' in object.metadata.annotations ? object.metadata.annotations['farshore/requested-by'] : '') == (has(oldObject.metadata.annotations) && 'farshore/requested-by' in oldObject.metadata.annotations ? oldObject.metadata.annotations['farshore/requested-by'] : '') && (has(object.metadata.annotations) && 'farshore/requester-checked' in object.metadata.annotations ? object.metadata.annotations['farshore/requester-checked'] : '') == (has(oldObject.metadata.annotations) && 'farshore/requester-checked' in oldObject.metadata.annotations ? oldObject.metadata.annotations['farshore/requester-checked'] : ''))"
     message: >-

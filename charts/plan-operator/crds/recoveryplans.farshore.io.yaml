@@ -183,6 +183,11 @@ spec:
                           items:
                             type: string
                           type: array
+                        privateZone:
+                          description: >-
+                            Whether `nameServers` are the resolvers that serve a cloud's private zone.
+                            Their answers then count although they are not authoritative.
+                          type: boolean
                         targets:
                           additionalProperties:
                             items:

@@ -333,6 +333,11 @@ spec:
                           - version
                           type: object
                         type: array
+                      namespacesWithVolumes:
+                        description: Those of these namespaces that have a protected PVC.
+                        items:
+                          type: string
+                        type: array
                       objects:
                         description: The cluster-scoped objects that it names.
                         items:
@@ -355,6 +360,28 @@ spec:
                           - kind
                           - name
                           - neededBy
+                          type: object
+                        type: array
+                      userRanges:
+                        description: The user ranges that OpenShift has assigned to the application's namespaces.
+                        items:
+                          description: What OpenShift has assigned to a namespace.
+                          properties:
+                            groups:
+                              description: Its annotation openshift.io/sa.scc.supplemental-groups.
+                              type: string
+                            level:
+                              description: Its annotation openshift.io/sa.scc.mcs.
+                              type: string
+                            namespace:
+                              description: The namespace.
+                              type: string
+                            users:
+                              description: Its annotation openshift.io/sa.scc.uid-range.
+                              type: string
+                          required:
+                          - namespace
+                          - users
                           type: object
                         type: array
                     type: object
@@ -579,6 +606,13 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
+                  serviceAnnotations:
+                    additionalProperties:
+                      type: string
+                    description: >-
+                      Set by the hub on a VRG, from spec.volSync.serviceAnnotations of the site's
+                      DRCluster.
+                    type: object
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
             required:
@@ -1448,6 +1482,11 @@ spec:
                       - version
                       type: object
                     type: array
+                  namespacesWithVolumes:
+                    description: Those of these namespaces that have a protected PVC.
+                    items:
+                      type: string
+                    type: array
                   objects:
                     description: The cluster-scoped objects that it names.
                     items:
@@ -1470,6 +1509,28 @@ spec:
                       - kind
                       - name
                       - neededBy
+                      type: object
+                    type: array
+                  userRanges:
+                    description: The user ranges that OpenShift has assigned to the application's namespaces.
+                    items:
+                      description: What OpenShift has assigned to a namespace.
+                      properties:
+                        groups:
+                          description: Its annotation openshift.io/sa.scc.supplemental-groups.
+                          type: string
+                        level:
+                          description: Its annotation openshift.io/sa.scc.mcs.
+                          type: string
+                        namespace:
+                          description: The namespace.
+                          type: string
+                        users:
+                          description: Its annotation openshift.io/sa.scc.uid-range.
+                          type: string
+                      required:
+                      - namespace
+                      - users
                       type: object
                     type: array
                 type: object

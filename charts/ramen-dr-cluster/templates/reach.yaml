@@ -67,6 +67,14 @@ spec:
       reason: Forbidden
       message: >-
         to set spec.kubeObjectProtection.recipeParameters, you need the verb create on volumereplicationgroups
+    - expression: >-
+        request.resource.resource != 'volumereplicationgroups'
+        || (has(object.spec) && has(object.spec.primaryReport) && has(object.spec.primaryReport.needs) && has(object.spec.primaryReport.needs.userRanges) ? object.spec.primaryReport.needs.userRanges : []).all(v,
+        (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.primaryReport) && has(oldObject.spec.primaryReport.needs) && has(oldObject.spec.primaryReport.needs.userRanges) ? oldObject.spec.primaryReport.needs.userRanges : []))
+        || variables.vrgAnywhere)
+      reason: Forbidden
+      message: >-
+        to set spec.primaryReport.needs.userRanges, you need the verb create on volumereplicationgroups in namespace "{{ .Values.config.ramenOpsNamespace }}"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

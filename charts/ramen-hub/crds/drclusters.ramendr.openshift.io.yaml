@@ -67,6 +67,18 @@ spec:
                 x-kubernetes-validations:
                 - message: s3ProfileName is immutable
                   rule: self == oldSelf
+              volSync:
+                description: How VolSync runs on this site.
+                nullable: true
+                properties:
+                  serviceAnnotations:
+                    additionalProperties:
+                      type: string
+                    description: >-
+                      Annotations of the load balancers that receive data on this site, such as those
+                      that make them internal. They replace VolSync's own.
+                    type: object
+                type: object
             required:
             - s3ProfileName
             type: object

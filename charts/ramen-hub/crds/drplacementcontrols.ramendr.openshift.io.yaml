@@ -278,9 +278,7 @@ spec:
                 - message: pvcSelector is immutable
                   rule: self == oldSelf
               retainNamespaceSCCAcrossPeers:
-                description: >-
-                  Copies the sa.scc annotations of the protected namespaces to the standby, if
-                  the hub's configuration has the same key.
+                description: "Not needed: a namespace that Ramen creates on the standby always gets the primary's sa.scc annotations, if they are free there."
                 type: boolean
               volSyncSpec:
                 description: Settings for the PVCs that VolSync replicates.
@@ -307,6 +305,13 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
+                  serviceAnnotations:
+                    additionalProperties:
+                      type: string
+                    description: >-
+                      Set by the hub on a VRG, from spec.volSync.serviceAnnotations of the site's
+                      DRCluster.
+                    type: object
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
             required:

@@ -203,7 +203,8 @@ spec:
                 description: >-
                   Storage class on the standby side for each class of the VM's volumes. Without
                   any mapping a class maps to the class of the same name; with mappings every class
-                  must be covered.
+                  must be covered. For a VM on the zone's second cluster, a class without an entry
+                  maps to the one class that maps to it.
                 items:
                   description: Maps a storage class to its counterpart on the other side.
                   properties:

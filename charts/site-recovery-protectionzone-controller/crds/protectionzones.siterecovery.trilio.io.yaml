@@ -113,6 +113,12 @@ spec:
                       - RHEL-CoreOS-9
                       - RHEL-CoreOS-10
                       type: string
+                    imageRegistry:
+                      description: "The registry from which this cluster pulls Farshore's images, such as `registry.west.example/farshore`. Default: the controller's value `image.registry`."
+                      maxLength: 253
+                      nullable: true
+                      pattern: ^[a-zA-Z0-9][-a-zA-Z0-9._:]*(/[-a-z0-9._]+)*$
+                      type: string
                     kubeconfigSecretRef:
                       description: The Secret of the zone namespace that holds this cluster's kubeconfig.
                       properties:
@@ -329,7 +335,8 @@ spec:
                     description: >-
                       Storage class on the standby side for each class of the VM's volumes. Without
                       any mapping a class maps to the class of the same name; with mappings every class
-                      must be covered.
+                      must be covered. For a VM on the zone's second cluster, a class without an entry
+                      maps to the one class that maps to it.
                     items:
                       description: Maps a storage class to its counterpart on the other side.
                       properties:
@@ -432,9 +439,9 @@ spec:
                     driverToolkitImage:
                       description: >-
                         An image with the nodes' kernel headers, which RHEL CoreOS needs to build the
-                        module. On OpenShift, use the output of `oc adm release info
-                        --image-for=driver-toolkit`. For nodes with different kernels, as during an upgrade, list several
-                        images, separated by commas.
+                        module. For nodes with different kernels, list several images, separated by
+                        commas. By default, Piraeus's loader gets those of OpenShift's ImageStream
+                        `openshift/driver-toolkit`, also during an upgrade.
                       nullable: true
                       pattern: ^[A-Za-z0-9][A-Za-z0-9._:/@-]{0,510}(,[A-Za-z0-9][A-Za-z0-9._:/@-]{0,510})*$
                       type: string
@@ -500,6 +507,12 @@ spec:
                   properties:
                     clusterUID:
                       description: "UID of the cluster's kube-system namespace: its identity."
+                      nullable: true
+                      type: string
+                    driverToolkitImage:
+                      description: >-
+                        The driver toolkits that the zone has chosen for the module loader, separated
+                        by commas.
                       nullable: true
                       type: string
                     kubevirtVersion:

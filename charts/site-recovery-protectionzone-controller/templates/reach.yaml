@@ -127,6 +127,14 @@ spec:
       message: >-
         to set spec.moduleLoader, you need the verb get on secrets
     - expression: >-
+        request.resource.resource != 'protectionzones'
+        || (has(object.spec) && has(object.spec.clusters) ? object.spec.clusters : []).filter(item, has(item.imageRegistry)).map(item, item.imageRegistry).all(v,
+        (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.clusters) ? oldObject.spec.clusters : []).filter(item, has(item.imageRegistry)).map(item, item.imageRegistry))
+        || variables.getSecrets)
+      reason: Forbidden
+      message: >-
+        to set spec.clusters[].imageRegistry, you need the verb get on secrets
+    - expression: >-
         request.resource.resource != 'restorerequests'
         || (oldObject == null ? (has(object.metadata.annotations) && 'farshore/requested-by' in object.metadata.annotations ? object.metadata.annotations['farshore/requested-by'] : '') in ['', request.userInfo.username]
         : (has(object.metadata.annotations) && 'farshore/requested-by' in object.metadata.annotations ? object.metadata.annotations['farshore/requested-by'] : '') == (has(oldObject.metadata.annotations) && 'farshore/requested-by' in oldObject.metadata.annotations ? oldObject.metadata.annotations['farshore/requested-by'] : '')

@@ -46,7 +46,7 @@ spec:
                 nullable: true
                 type: string
               imageSources:
-                description: Has no effect. To rewrite images, use the instance's restorePolicy.
+                description: Has no effect. To rewrite images, use site.registries.
                 items:
                   description: A named registry.
                   properties:
@@ -83,6 +83,56 @@ spec:
                 required:
                 - name
                 type: object
+              site:
+                description: The classes and registries of this cluster, where they differ from the others'.
+                nullable: true
+                properties:
+                  helperImage:
+                    description: >-
+                      An image with the BusyBox tools, for Testudo's own pods on this cluster.
+                      Default `docker.io/library/busybox:1.36`.
+                    nullable: true
+                    type: string
+                  ingressClasses:
+                    additionalProperties:
+                      maxLength: 253
+                      pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                      type: string
+                    description: "Its IngressClasses, such as `{public: nginx}`."
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        each value may have only one key, or a restore from this cluster could not
+                        choose between them
+                      rule: self.all(a, self.exists_one(b, self[a] == self[b]))
+                  registries:
+                    additionalProperties:
+                      maxLength: 253
+                      pattern: ^[a-zA-Z0-9][-a-zA-Z0-9._:]*(/[-a-z0-9._]+)*$
+                      type: string
+                    description: "The prefixes of its images, such as `{apps: registry.east.example/shop}`."
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        each value may have only one key, or a restore from this cluster could not
+                        choose between them
+                      rule: self.all(a, self.exists_one(b, self[a] == self[b]))
+                  storageClasses:
+                    additionalProperties:
+                      maxLength: 253
+                      pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                      type: string
+                    description: "Its StorageClasses, such as `{fast: gp3}`."
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        each value may have only one key, or a restore from this cluster could not
+                        choose between them
+                      rule: self.all(a, self.exists_one(b, self[a] == self[b]))
+                type: object
               token:
                 description: >-
                   A bearer token, used with endpoint when there is no kubeconfig. Prefer
@@ -104,7 +154,7 @@ spec:
                   imageRegistry:
                     description: >-
                       Replaces `docker.io/velero` in the images of Velero and its AWS plugin.
-                      Trafficless pods do not use it.
+                      Testudo's own pods use site.helperImage.
                     nullable: true
                     type: string
                   registryCredentialSecretRef:
@@ -145,7 +195,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: "Ready, Copied, VeleroManaged, and warnings while they apply: VeleroVersionLimited, VeleroVersionUntested, TokenExpiring, NodeAgentDegraded, PermissionsComplete."
+                description: "Ready, Copied, VeleroManaged, and warnings while they apply: VeleroVersionLimited, VeleroVersionUntested, TokenExpiring, NodeAgentDegraded, ClassesMissing, PermissionsComplete."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

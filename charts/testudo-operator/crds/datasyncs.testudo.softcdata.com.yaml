@@ -77,9 +77,7 @@ spec:
                       type: string
                     type: array
                   image:
-                    description: >-
-                      An image with the BusyBox tools that the target can pull. Default
-                      `busybox:1.36`.
+                    description: "An image with the BusyBox tools. Its registry is mapped for each cluster, as the application's is. Default: each Cluster's site.helperImage."
                     nullable: true
                     type: string
                   removeLabels:

@@ -185,6 +185,22 @@ spec:
       message: >-
         to set spec.veleroInstall.imageRegistry, you need the verb run-code on clusters
     - expression: >-
+        request.resource.resource != 'clusters'
+        || (has(object.spec) && has(object.spec.site) && has(object.spec.site.helperImage) ? [object.spec.site.helperImage] : []).all(v,
+        (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.site) && has(oldObject.spec.site.helperImage) ? [oldObject.spec.site.helperImage] : []))
+        || variables.runCode)
+      reason: Forbidden
+      message: >-
+        to set spec.site.helperImage, you need the verb run-code on clusters
+    - expression: >-
+        request.resource.resource != 'clusters'
+        || (has(object.spec) && has(object.spec.site) && has(object.spec.site.registries) ? [object.spec.site.registries] : []).all(v,
+        (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.site) && has(oldObject.spec.site.registries) ? [oldObject.spec.site.registries] : []))
+        || variables.runCode)
+      reason: Forbidden
+      message: >-
+        to set spec.site.registries, you need the verb run-code on clusters
+    - expression: >-
         request.resource.resource != 'datasyncs'
         || (has(object.spec) && has(object.spec.trafficlessConfig) ? [object.spec.trafficlessConfig] : []).all(v,
         (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.trafficlessConfig) ? [oldObject.spec.trafficlessConfig] : []))

@@ -288,6 +288,18 @@ spec:
           - patch
           - delete
         - apiGroups:
+          - monitoring.coreos.com
+          resourceNames:
+          - site-recovery-manager
+          resources:
+          - podmonitors
+          - prometheusrules
+          verbs:
+          - get
+          - create
+          - patch
+          - delete
+        - apiGroups:
           - siterecovery.trilio.io
           resources:
           - drbdreplicationpolicies
@@ -439,6 +451,10 @@ spec:
                       registry: "registry.example/farshore"
                       tag: "0.4.0"
                       pullPolicy: IfNotPresent
+                - name: MANAGER_MONITORING
+                  value: |
+                    enabled: auto
+                    runbookBaseURL: "docs"
                 - name: METRICS_ADDRESS
                   value: 0.0.0.0:8080
                 image: registry.example/farshore/protectionzone:0.4.0
@@ -582,6 +598,9 @@ spec:
                 secret:
                   optional: true
                   secretName: site-recovery-console-tls
+      permissions:
+      - rules: []
+        serviceAccountName: site-recovery-backend
     strategy: deployment
   installModes:
   - supported: false

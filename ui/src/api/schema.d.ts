@@ -4790,6 +4790,13 @@ export interface components {
             /** Format: int32 */
             timeoutSeconds: number;
         };
+        /** @description A workload or plan that cannot fail over. */
+        BlockedWorkload: {
+            cause: string;
+            id: string;
+            /** @description What to do when the cause is fixed. */
+            then: components["schemas"]["NextAction"] | null;
+        };
         /** @description Why a request is not sent. */
         Blocker: {
             /** @description What removes it, or works instead. */
@@ -4811,6 +4818,7 @@ export interface components {
             globalGroups: components["schemas"]["GlobalGroup"][];
             groups: components["schemas"]["Group"][];
             instances: components["schemas"]["Instance"][];
+            obstacles: components["schemas"]["Obstacles"][];
             offers: components["schemas"]["RowOffers"][];
             operations: components["schemas"]["Operation"][];
             outages: components["schemas"]["Outage"][];
@@ -4914,6 +4922,11 @@ export interface components {
             name: string;
             namespace: string;
             verdict: components["schemas"]["Verdict"];
+        };
+        /** @description A cordoned node of the site that is left, on which a VM has to start. */
+        CordonedNode: {
+            cluster: string;
+            name: string;
         };
         /** @description A login by token. */
         Credentials: {
@@ -5364,11 +5377,23 @@ export interface components {
             config: string;
             /** @description Name of a DisasterPolicy of the type DataSync. Without it, the config's applies, or one sync in 15 minutes. */
             dataSyncPolicy?: string | null;
+            /** @description The same for IngressClasses. */
+            ingressClasses?: {
+                [key: string]: string;
+            } | null;
             name: string;
             /** @description The namespaces to protect. */
             namespaces: string[];
+            /** @description The same for the registries of images. */
+            registries?: {
+                [key: string]: string;
+            } | null;
             /** @description Name of a DisasterPolicy of the type ResourceSync, with the same default. */
             resourceSyncPolicy?: string | null;
+            /** @description For a StorageClass of the source cluster, its counterpart on the target. Without it, the Clusters' `spec.site` applies. */
+            storageClasses?: {
+                [key: string]: string;
+            } | null;
         };
         /** @description A recovery point on demand. */
         NewPoint: {
@@ -5498,8 +5523,12 @@ export interface components {
             /** @constant */
             verb: "recover";
         } | {
+            /** @description Whether it is a failback with options. Without `to`, it then returns to where it began. */
+            failback?: boolean;
             force: boolean;
             id: string;
+            /** @description Whether the workload fails over by itself, even if a recovery plan covers it. */
+            ignorePlans?: boolean;
             /** @description Null for its standby. */
             to: string | null;
             unplanned: boolean;
@@ -5577,6 +5606,15 @@ export interface components {
             /** @constant */
             verb: "createGroup";
             vm: string;
+        };
+        /** @description What keeps the workloads of a lost cluster from starting. */
+        Obstacles: {
+            /** @description Without those whose recovery has this cause as its `blocker`. */
+            blocked: components["schemas"]["BlockedWorkload"][];
+            /** @description Uncordon these first. */
+            cordonedNodes: components["schemas"]["CordonedNode"][];
+            /** @description The lost cluster's name. */
+            id: string;
         };
         /** @description An action with the label of its button. */
         Offer: {
