@@ -118,6 +118,15 @@ spec:
       for: 5s
       labels:
         severity: warning
+    - alert: RamenCredentialProblem
+      annotations:
+        description: Failover needs it. The condition CredentialProblem has the cause.
+        runbook_url: docs/operations/monitoring.md#ramen
+        summary: The credential of DRCluster {{ $labels.obj_name }} is rejected, or expires soon
+      expr: max by (obj_name) (ramen_cluster_credential_problem) == 1
+      for: 15m
+      labels:
+        severity: warning
     - alert: RamenHubDown
       annotations:
         description: >-

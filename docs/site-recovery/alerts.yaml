@@ -7,17 +7,13 @@ metadata:
   name: site-recovery
 spec:
   namespaceSelector:
-    any: true
+    matchNames:
+    - site-recovery-system
   podMetricsEndpoints:
-  - honorLabels: true
-    port: metrics
+  - port: metrics
   selector:
-    matchExpressions:
-    - key: app.kubernetes.io/name
-      operator: In
-      values:
-      - site-recovery-protectionzone-controller
-      - site-recovery-manager-control-plane
+    matchLabels:
+      app.kubernetes.io/name: site-recovery-protectionzone-controller
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
@@ -27,108 +23,6 @@ spec:
   groups:
   - name: site-recovery
     rules:
-    - alert: SiteRecoveryRPOViolated
-      annotations:
-        description: See status.vms of its ReplicationGroupStatus for the VM that is behind.
-        runbook_url: docs/operations/monitoring.md#replication-has-stopped
-        summary: "ProtectionGroup {{ $labels.group }}: the RPO is violated"
-      expr: siterecovery_rpo_violated == 1
-      for: 30s
-      labels:
-        severity: critical
-    - alert: SiteRecoveryGroupNotProtected
-      annotations:
-        description: "Run: kubectl dr explain pg/{{ $labels.namespace }}/{{ $labels.name }}"
-        runbook_url: docs/operations/kubectl-dr.md#check-a-workload
-        summary: ProtectionGroup {{ $labels.name }} cannot be recovered in full
-      expr: >-
-        min by (namespace, name)
-        (farshore_application_protected{engine="site-recovery"}) == 0
-      for: 15m
-      labels:
-        severity: critical
-    - alert: SiteRecoveryVMRunsTwice
-      annotations:
-        description: "Clients may write to either instance. Run: kubectl dr status --zone {{ $labels.zone }}"
-        runbook_url: docs/operations/monitoring.md#site-recovery
-        summary: A VM of ProtectionZone {{ $labels.zone }} runs on both clusters
-      expr: siterecovery_vms_on_both_clusters > 0
-      labels:
-        severity: critical
-    - alert: SiteRecoveryFailoverStuck
-      annotations:
-        description: "Run: kubectl dr explain fr/{{ $labels.failover }} --zone {{ $labels.zone }}"
-        runbook_url: docs/site-recovery/troubleshooting.md#a-failover-is-stuck
-        summary: FailoverRequest {{ $labels.failover }} has exceeded its timeout
-      expr: siterecovery_failover_budget_left_seconds < 0
-      labels:
-        severity: critical
-    - alert: SiteRecoveryFailoverFailed
-      annotations:
-        description: "The FailoverRequest has the cause. Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }} --verbose"
-        runbook_url: docs/site-recovery/troubleshooting.md#a-failover-is-stuck
-        summary: A failover of ProtectionGroup {{ $labels.group }} ended {{ $labels.result }}
-      expr: increase(siterecovery_failover_total{result=~"Failed|Blocked"}[15m]) > 0
-      labels:
-        severity: critical
-    - alert: SiteRecoveryTestFailed
-      annotations:
-        description: "Run: kubectl dr explain tf/{{ $labels.test }} --zone {{ $labels.zone }}"
-        runbook_url: docs/site-recovery/test.md#if-it-differs
-        summary: >-
-          TestFailover {{ $labels.test }} of ProtectionGroup {{ $labels.group }} has
-          failed
-      expr: >-
-        max by (zone, group, test)
-        ((siterecovery_test_failover_end_timestamp_seconds{result="Failed"} > time() - 3600 or
-        siterecovery_test_failover_end_timestamp_seconds{result="Failed"} and on (zone, test)
-        last_over_time(ALERTS{alertname="SiteRecoveryTestFailed"}[1d])) unless
-        siterecovery_test_failover_end_timestamp_seconds{result="Failed"} < on (zone, group) group_left () max by (zone, group)
-        (max_over_time(siterecovery_test_failover_end_timestamp_seconds{result="Completed"}[2d])))
-      for: 5m
-      labels:
-        severity: warning
-    - alert: SiteRecoveryPointFailing
-      annotations:
-        description: "See the group's condition RecoveryPointsCurrent. A full storage pool also stops replication. Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }} --verbose"
-        runbook_url: docs/operations/monitoring.md#a-recovery-point-has-failed
-        summary: A recovery point of ProtectionGroup {{ $labels.group }} has failed or is late
-      expr: siterecovery_recovery_point_failing == 1
-      for: 5m
-      labels:
-        severity: warning
-    - alert: SiteRecoveryFailoverDue
-      annotations:
-        description: "Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }}"
-        runbook_url: docs/site-recovery/witness.md#respond-to-an-alert
-        summary: >-
-          ProtectionGroup {{ $labels.group }} has lost its site, and can fail over
-          without data loss
-      expr: max by (zone, group) (siterecovery_witness_failover_due) == 1
-      labels:
-        severity: critical
-    - alert: SiteRecoveryGuestsPaused
-      annotations:
-        description: "Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }} --verbose"
-        runbook_url: docs/site-recovery/witness.md#respond-to-an-alert
-        summary: >-
-          VMs of ProtectionGroup {{ $labels.group }} are paused or down, and the witness
-          has not decided
-      expr: >-
-        count by (zone, group) (siterecovery_witness_armed{reason="WritesSuspended"} or
-        siterecovery_witness_failover_due{reason="Waiting"})
-      for: 1m
-      labels:
-        severity: critical
-    - alert: SiteRecoveryWitnessNotArmed
-      annotations:
-        description: "Nothing fails over automatically. Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }}"
-        runbook_url: docs/site-recovery/witness.md#respond-to-an-alert
-        summary: The witness of ProtectionGroup {{ $labels.group }} is not armed
-      expr: max by (zone, group) (siterecovery_witness_armed) == 0
-      for: 15m
-      labels:
-        severity: warning
     - alert: SiteRecoveryZoneNotValidated
       annotations:
         description: See the zone's condition ClustersValidated.
@@ -138,23 +32,15 @@ spec:
       for: 10m
       labels:
         severity: warning
-    - alert: SiteRecoveryManagerSilent
-      annotations:
-        description: >-
-          Failover is unavailable and all statuses are stale. Check the pods in the
-          zone's namespace.
-        runbook_url: docs/operations/monitoring.md#a-process-is-down
-        summary: The manager of ProtectionZone {{ $labels.zone }} is down
-      expr: siterecovery_zone_ready unless on (zone) siterecovery_ports_total
-      for: 5m
-      labels:
-        severity: critical
     - alert: SiteRecoveryZoneControllerSilent
       annotations:
         description: See the pod of the protectionzone controller on the hub.
         runbook_url: docs/operations/monitoring.md#a-process-is-down
         summary: The zone controller does not report on ProtectionZone {{ $labels.zone }}
-      expr: siterecovery_ports_total unless on (zone) siterecovery_zone_ready
+      expr: >-
+        max by (zone) (last_over_time(siterecovery_zone_ready[15m]) or
+        last_over_time(ALERTS{alertname="SiteRecoveryZoneControllerSilent"}[15m])) unless on ()
+        farshore_build_info{process="protectionzone"}
       for: 10m
       labels:
         severity: warning
@@ -169,19 +55,9 @@ spec:
       for: 10m
       labels:
         severity: warning
-    - alert: SiteRecoveryPortsNearlyExhausted
-      annotations:
-        description: >-
-          Further disks share ports with disks on other nodes, so fewer nodes can take
-          them.
-        runbook_url: docs/operations/sizing.md#site-recovery
-        summary: ProtectionZone {{ $labels.zone }} has few unused ports left for replicated disks
-      expr: siterecovery_ports_in_use / siterecovery_ports_total > 0.9
-      labels:
-        severity: warning
     - alert: SiteRecoveryCredentialExpiring
       annotations:
-        description: "Failover needs it. Run: tsrctl zone-credential rotate --zone {{ $labels.zone }} --cluster {{ $labels.cluster }}"
+        description: "Failover needs it. Run: kubectl dr renew site-recovery --site {{ $labels.cluster }}"
         runbook_url: docs/operations/security.md#rotate-a-credential
         summary: >-
           The credential of cluster {{ $labels.cluster }} in zone {{ $labels.zone }}
@@ -221,7 +97,7 @@ spec:
         summary: "{{ $labels.process }} keeps failing to reconcile a {{ $labels.kind }}"
       expr: >-
         sum by (namespace, process, kind)
-        (rate(farshore_reconcile_errors_total{process=~"protectionzone|tsr-manager"}[5m])) > 0
+        (rate(farshore_reconcile_errors_total{process="protectionzone"}[5m])) > 0
       for: 15m
       labels:
         severity: warning
@@ -255,7 +131,7 @@ spec:
           New writes are on one site only. See the ProtectionRequest's condition
           Connected.
         runbook_url: docs/operations/monitoring.md#replication-has-stopped
-        summary: "{{ $labels.namespace }}/{{ $labels.vm }}: disk {{ $labels.volume }} is not replicated"
+        summary: "{{ or $labels.exported_namespace $labels.namespace }}/{{ $labels.vm }}: disk {{ $labels.volume }} is not replicated"
       expr: siterecovery_drbd_connected == 0
       for: 5m
       labels:
@@ -264,7 +140,7 @@ spec:
       annotations:
         description: Replication has stopped until you choose the side to keep.
         runbook_url: docs/site-recovery/troubleshooting.md#split-brain
-        summary: "{{ $labels.namespace }}/{{ $labels.vm }}: both sites wrote to its disks"
+        summary: "{{ or $labels.exported_namespace $labels.namespace }}/{{ $labels.vm }}: both sites wrote to its disks"
       expr: siterecovery_drbd_split_brain == 1
       labels:
         severity: critical
