@@ -1,15 +1,17 @@
 //! All three engines in one lab.
 
 use anyhow::Result;
-use farshore_lab::scenario::{options, pass};
+use farshore_lab::scenario::{openshift, options, pass};
 use farshore_plan_lab::workloads::{GROUP, SHOP, protect_application, protect_shop, protect_vm};
 use farshore_plan_lab::{CombinedLab, Engines, Options};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 async fn start() -> Result<CombinedLab> {
+    let mut options = options();
+    options.platform = openshift();
     CombinedLab::start(
-        options(),
+        options,
         Engines::ALL,
         Options::default(),
         CancellationToken::new(),
