@@ -25,6 +25,14 @@ impl Observed {
         !self.asked_ranges().is_empty()
     }
 
+    /// Whether it may give a namespace new ranges, by what is read so far.
+    pub fn may_copy_ranges(&self) -> bool {
+        let asked = self.asked_ranges();
+        asked
+            .iter()
+            .any(|wanted| self.ranges_to_copy(wanted).is_some())
+    }
+
     /// One of [`Self::cluster_namespaces`].
     pub(super) fn cluster_namespace(&self, name: &str) -> Option<&Value> {
         find(&self.cluster_namespaces, "", name)

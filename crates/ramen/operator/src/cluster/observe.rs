@@ -47,7 +47,11 @@ pub(super) async fn vrg(cx: &Context, vrg: VolumeReplicationGroup) -> Result<Obs
             o.claims.extend(claims.list(&owned).await?);
         }
     }
-    o.cluster_namespaces = cluster_namespaces(frame, &o).await?;
+    // A stale range only delays a report or a mover. Only a copy must rest on what is true now.
+    o.cluster_namespaces = cluster_namespaces(&frame.cached(), &o).await?;
+    if o.may_copy_ranges() {
+        o.cluster_namespaces = cluster_namespaces(frame, &o).await?;
+    }
     o.deleted_namespaces = deleted(frame, o.namespaces_to_check()).await?;
     if o.is_primary() && !o.is_deleted() {
         o.classes = config::replication_classes(&frame.cached()).await?;
