@@ -32,11 +32,11 @@ fn platform() -> Platform {
     }
 }
 
-/// OpenShift for a scenario that holds on any platform. Real API servers stay plain Kubernetes.
+/// OpenShift for a scenario that holds on any platform. Real API servers are OpenShift's only on request, because they are peers.
 pub fn openshift() -> Platform {
     match engine() {
         ServerKind::Embedded => Platform::OpenShift,
-        ServerKind::Kube => Platform::Kubernetes,
+        ServerKind::Kube => platform(),
     }
 }
 

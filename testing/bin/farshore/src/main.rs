@@ -213,7 +213,7 @@ struct LabArgs {
     /// The kind of API server.
     #[arg(long, value_enum, default_value_t = ServerKind::Embedded)]
     engine: ServerKind,
-    /// The distribution that the clusters imitate. OpenShift needs the embedded API servers.
+    /// The clusters' distribution. With --engine kube, OpenShift's own control plane runs, from the folder in FARSHORE_PEERS.
     #[arg(long, value_enum, default_value_t = Platform::Kubernetes)]
     platform: Platform,
     /// Number of worker nodes in east and in west.

@@ -20,6 +20,7 @@ use tokio::net::TcpListener;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::platform::Platform;
 use crate::servers::RealServer;
 
 /// Where the objects of the bench lie.
@@ -132,7 +133,14 @@ async fn embedded() -> anyhow::Result<Results> {
 async fn kube() -> anyhow::Result<Results> {
     let shutdown = CancellationToken::new();
     let begun = Instant::now();
-    let mut servers = RealServer::start_all(&["bench"], None, &Clock::system(), &shutdown).await?;
+    let mut servers = RealServer::start_all(
+        &["bench"],
+        Platform::Kubernetes,
+        None,
+        &Clock::system(),
+        &shutdown,
+    )
+    .await?;
     let Some(server) = servers.pop() else {
         bail!("no server was started");
     };

@@ -65,7 +65,7 @@ impl Plugin for () {}
 pub struct LabOptions {
     /// The API servers.
     pub engine: ServerKind,
-    /// The distribution that they imitate. OpenShift needs the embedded servers.
+    /// The distribution that they imitate.
     pub platform: Platform,
     /// Worker nodes of each workload cluster.
     pub nodes: usize,
@@ -166,24 +166,21 @@ impl Lab {
         shutdown: CancellationToken,
     ) -> BoxFuture<'_, Result<Self>> {
         Box::pin(async move {
-            ensure!(
-                options.platform.is_kubernetes() || options.engine == ServerKind::Embedded,
-                "--platform openshift needs --engine embedded"
-            );
             let wire = Wire::default();
             let processes = Processes::new(wire.clone(), options.clock.clone(), shutdown.clone());
             let mut real = match options.engine {
                 ServerKind::Embedded => Vec::new(),
                 ServerKind::Kube => {
                     let (dir, clock) = (options.dir.as_deref(), &options.clock);
-                    RealServer::start_all(&CLUSTERS, dir, clock, &shutdown).await?
+                    RealServer::start_all(&CLUSTERS, options.platform, dir, clock, &shutdown)
+                        .await?
                 }
             }
             .into_iter();
             let mut clusters = BTreeMap::new();
             for (index, name) in CLUSTERS.into_iter().enumerate() {
                 let access = match real.next() {
-                    Some(server) => Access::real(server),
+                    Some(server) => Access::real(server, options.platform),
                     None => Access::embedded(name, index as u64, &options, &shutdown).await?,
                 };
                 let (server, token) = (access.server, access.admin);
@@ -217,10 +214,15 @@ impl Lab {
                     recorded::restore(recording, &server, &sim)?;
                 }
                 if options.platform == Platform::OpenShift {
-                    for manifest in documents(openshift::MANIFESTS)? {
+                    for manifest in documents(openshift::CONTROLLERS_ROLE)? {
                         apply(&sim.client, &manifest).await?;
                     }
-                    openshift::start(&sim);
+                    if options.engine == ServerKind::Embedded {
+                        for manifest in documents(openshift::MANIFESTS)? {
+                            apply(&sim.client, &manifest).await?;
+                        }
+                        openshift::start(&sim);
+                    }
                 }
                 let nodes = nodes_of(name, options.nodes);
                 sim.install(nodes)
@@ -392,7 +394,7 @@ struct Access {
 }
 
 impl Access {
-    fn real(server: RealServer) -> Self {
+    fn real(server: RealServer, platform: Platform) -> Self {
         Self {
             endpoint: Endpoint {
                 inside: None,
@@ -401,7 +403,8 @@ impl Access {
             },
             admin: server.admin_token().into(),
             simulators: server.simulators_token().into(),
-            pod_creator: None,
+            pod_creator: (platform == Platform::OpenShift)
+                .then(|| server.pod_creator_token().into()),
             network: Routing::Proxied(server.proxy().clone()).into(),
             server: Server::Kube(Arc::new(server)),
         }

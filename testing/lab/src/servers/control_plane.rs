@@ -20,8 +20,10 @@ use serde_json::json;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 
+use super::openshift::{self, OpenShift, POLICY_CONTROLLER, POLICY_NAMESPACE};
 use super::snapshot::Snapshot;
 use super::{audit, spawner};
+use crate::platform::Platform;
 
 /// Names the folder with the programs, by the ecosystem's convention.
 const ASSETS: &str = "KUBEBUILDER_ASSETS";
@@ -31,6 +33,10 @@ const TEMPORARY: &str = "farshore-kube-";
 const PROGRAMS: [&str; 3] = ["etcd", "kube-apiserver", "kube-controller-manager"];
 /// Socket of the store, in the folder of its control plane.
 const STORE: &str = "client:0";
+/// The addresses of Services.
+const SERVICES: &str = "10.96.0.0/16";
+/// The key that verifies ServiceAccount tokens, in the folder of its control plane.
+const ACCOUNT_KEY: &str = "accounts.pub";
 /// Longest start of a control plane; two busy cores need some 20 s for three.
 const START: Duration = Duration::from_secs(120);
 /// What the lab plays itself: node conditions as taints, and the controllers that take the
@@ -40,13 +46,30 @@ const WITHOUT_ADMISSION: &str = "TaintNodesByCondition,StorageObjectInUseProtect
 const CONTROLLERS: &str =
     "namespace,garbagecollector,serviceaccount,serviceaccount-token,clusterrole-aggregation";
 
-/// The folder with the programs, complete.
-pub struct Assets(PathBuf);
+/// The programs of a control plane, complete.
+pub struct Assets {
+    folder: PathBuf,
+    /// It has the API server, in place of the folder's.
+    openshift: Option<OpenShift>,
+}
 
 impl Assets {
-    /// Looks where KUBEBUILDER_ASSETS points to.
-    pub fn find() -> anyhow::Result<Self> {
-        Self::at(std::env::var_os(ASSETS).map(PathBuf::from))
+    /// Looks where KUBEBUILDER_ASSETS points to, and for OpenShift among the peers.
+    pub fn find(platform: Platform) -> anyhow::Result<Self> {
+        let mut assets = Self::at(std::env::var_os(ASSETS).map(PathBuf::from))?;
+        if platform == Platform::OpenShift {
+            assets.openshift = Some(OpenShift::find()?);
+        }
+        Ok(assets)
+    }
+
+    fn program(&self, name: &str) -> PathBuf {
+        match &self.openshift {
+            Some(peer) if name == "kube-apiserver" || name == POLICY_CONTROLLER => {
+                peer.program(name)
+            }
+            _ => self.folder.join(name),
+        }
     }
 
     fn at(folder: Option<PathBuf>) -> anyhow::Result<Self> {
@@ -74,7 +97,10 @@ impl Assets {
         let folder = folder
             .canonicalize()
             .with_context(|| format!("looking into {}", folder.display()))?;
-        Ok(Self(folder))
+        Ok(Self {
+            folder,
+            openshift: None,
+        })
     }
 }
 
@@ -128,6 +154,8 @@ pub struct ControlPlane {
     pub admin: String,
     /// Token of the simulators, an administrator of another name.
     pub simulators: String,
+    /// The simulators' token without an administrator's permissions.
+    pub pod_creator: String,
     children: Mutex<Vec<Child>>,
     /// What its store held when it was new.
     new: Option<Snapshot>,
@@ -142,6 +170,7 @@ impl ControlPlane {
             authority: String::new(),
             admin: token(clock)?,
             simulators: token(clock)?,
+            pod_creator: token(clock)?,
             children: Mutex::default(),
             dir: private(&dir)?,
             services: private(&temporary()?)?,
@@ -160,8 +189,8 @@ impl ControlPlane {
         server.write(
             "tokens.csv",
             &format!(
-                "{},kubernetes-admin,admin,system:masters\n{},system:lab,lab,system:masters\n{controllers},system:kube-controller-manager,kcm,system:masters\n",
-                server.admin, server.simulators
+                "{},kubernetes-admin,admin,system:masters\n{},system:lab,lab,system:masters\n{},system:lab,lab\n{controllers},system:kube-controller-manager,kcm,system:masters\n",
+                server.admin, server.simulators, server.pod_creator
             ),
         )?;
         server.write("controllers.kubeconfig", &json!({
@@ -191,6 +220,14 @@ impl ControlPlane {
         server
             .reached("etcd", |dir| dir.join(STORE).exists())
             .await?;
+        let of_platform = match &assets.openshift {
+            Some(peer) => {
+                let config = peer.server_config(own, SERVICES, ACCOUNT_KEY)?;
+                server.write("openshift.yaml", &config.to_string())?;
+                "--openshift-config=openshift.yaml"
+            }
+            None => "--authorization-mode=RBAC",
+        };
         server.spawn(
             assets,
             "kube-apiserver",
@@ -203,14 +240,14 @@ impl ControlPlane {
                 "--tls-cert-file=serving.pem",
                 "--tls-private-key-file=serving.key",
                 "--cert-dir=.",
-                "--service-cluster-ip-range=10.96.0.0/16",
+                &format!("--service-cluster-ip-range={SERVICES}"),
                 "--endpoint-reconciler-type=none",
                 "--egress-selector-config-file=egress.yaml",
                 "--service-account-issuer=https://kubernetes.default.svc",
-                "--service-account-key-file=accounts.pub",
+                &format!("--service-account-key-file={ACCOUNT_KEY}"),
                 "--service-account-signing-key-file=accounts.key",
                 "--token-auth-file=tokens.csv",
-                "--authorization-mode=RBAC",
+                of_platform,
                 "--allow-privileged",
                 // As on OpenShift, and on the embedded server.
                 "--enable-admission-plugins=OwnerReferencesPermissionEnforcement",
@@ -225,7 +262,7 @@ impl ControlPlane {
                 "--enable-priority-and-fairness=false",
             ],
         )?;
-        server.ready(own).await?;
+        server.ready().await?;
         server.spawn(
             assets,
             "kube-controller-manager",
@@ -241,6 +278,41 @@ impl ControlPlane {
             ],
         )?;
         Ok(server)
+    }
+
+    /// Gives OpenShift's control plane its constraints and its policy controller. New namespaces get the ranges from
+    /// `first_range` on. Does nothing on another.
+    pub async fn add_policies(&self, assets: &Assets, first_range: u64) -> anyhow::Result<()> {
+        let Some(peer) = &assets.openshift else {
+            return Ok(());
+        };
+        let client = self.client()?;
+        peer.apply_foundation(&client).await?;
+        let deadline = Instant::now() + START;
+        while !openshift::serves_constraints(&client).await {
+            self.alive("kube-apiserver", deadline)?;
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        peer.apply_constraints(&client).await?;
+        self.write("policy.yaml", &openshift::policy_config().to_string())?;
+        // It would serve its metrics on all addresses.
+        let listen = format!("--listen=127.0.0.1:{}", free_port().await?);
+        self.spawn(
+            assets,
+            POLICY_CONTROLLER,
+            &[
+                "start",
+                "--config=policy.yaml",
+                "--kubeconfig=controllers.kubeconfig",
+                &format!("--namespace={POLICY_NAMESPACE}"),
+                &listen,
+            ],
+        )?;
+        while !openshift::allocates(&client).await {
+            self.alive(POLICY_CONTROLLER, deadline)?;
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        openshift::allocate_from(&client, first_range).await
     }
 
     /// From now on the control plane can be brought back to what it is now.
@@ -334,9 +406,11 @@ impl ControlPlane {
         let mut command = Command::new("setpriv");
         command
             .args(["--pdeathsig", "KILL", "--"])
-            .arg(assets.0.join(program))
+            .arg(assets.program(program))
             .args(arguments)
             .current_dir(&self.dir)
+            // OpenShift's programs leave temporary files, some with keys.
+            .env("TMPDIR", &self.dir)
             // Twice the heap, and half the time spent on collecting it.
             .env("GOGC", "200")
             .stdin(Stdio::null())
@@ -363,17 +437,14 @@ impl ControlPlane {
     }
 
     /// Waits until the API server says that it is ready.
-    async fn ready(&self, port: u16) -> anyhow::Result<()> {
+    async fn ready(&self) -> anyhow::Result<()> {
         let program = "kube-apiserver";
         let deadline = Instant::now() + START;
-        let mut config = kube::Config::new(format!("https://127.0.0.1:{port}").parse()?);
-        config.root_cert = Some(vec![self.authority_der()?]);
-        config.auth_info.token = Some(self.admin.clone().into());
-        let client = kube::Client::try_from(config)?;
+        let client = self.client()?;
         loop {
             self.alive(program, deadline)?;
             // Asking a port where nobody listens is cheap; a client would say so in its log.
-            if TcpStream::connect(("127.0.0.1", port)).await.is_ok() {
+            if TcpStream::connect(("127.0.0.1", self.port)).await.is_ok() {
                 let request = http::Request::get("/readyz").body(Vec::new())?;
                 if client.request_text(request).await.is_ok() {
                     return Ok(());
@@ -381,6 +452,14 @@ impl ControlPlane {
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
+    }
+
+    /// The administrator's.
+    fn client(&self) -> anyhow::Result<kube::Client> {
+        let mut config = kube::Config::new(format!("https://127.0.0.1:{}", self.port).parse()?);
+        config.root_cert = Some(vec![self.authority_der()?]);
+        config.auth_info.token = Some(self.admin.clone().into());
+        Ok(kube::Client::try_from(config)?)
     }
 
     fn authority_der(&self) -> anyhow::Result<Vec<u8>> {
@@ -434,7 +513,7 @@ fn write_keys(dir: &Path) -> anyhow::Result<String> {
     write(&dir.join("authority.pem"), &authority)?;
     let accounts = rcgen::KeyPair::generate().context("making the key of ServiceAccount tokens")?;
     write(&dir.join("accounts.key"), &accounts.serialize_pem())?;
-    write(&dir.join("accounts.pub"), &accounts.public_key_pem())?;
+    write(&dir.join(ACCOUNT_KEY), &accounts.public_key_pem())?;
     Ok(authority)
 }
 

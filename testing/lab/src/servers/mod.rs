@@ -3,6 +3,7 @@
 
 mod audit;
 mod control_plane;
+mod openshift;
 mod pool;
 mod real;
 pub(crate) mod relay;

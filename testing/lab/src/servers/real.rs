@@ -12,7 +12,9 @@ use tokio_util::sync::CancellationToken;
 use super::control_plane::{self, Assets, ControlPlane};
 use super::relay::Relay;
 use super::{audit, pool};
+use crate::platform::Platform;
 use crate::pod_network::Proxy;
+use crate::simulators::openshift::first_block;
 
 /// One running control plane with its road. Dropping it ends both.
 pub struct RealServer {
@@ -23,6 +25,7 @@ pub struct RealServer {
     authority: String,
     admin: String,
     simulators: String,
+    pod_creator: String,
     log: PathBuf,
     /// Where the audit log stood when this began.
     begun: u64,
@@ -32,14 +35,16 @@ pub struct RealServer {
 impl RealServer {
     /// Starts the control planes of these clusters side by side and returns when all are ready. With
     /// a folder they keep their files there; without one they may have served an earlier lab of this
-    /// process, and are as new but for the definitions that it left.
+    /// process, and are as new but for the definitions that it left. OpenShift's are always new: its policy
+    /// controller would not notice that the store was reset.
     pub async fn start_all(
         clusters: &[&str],
+        platform: Platform,
         dir: Option<&Path>,
         clock: &Clock,
         shutdown: &CancellationToken,
     ) -> anyhow::Result<Vec<Self>> {
-        let assets = Assets::find()?;
+        let assets = Assets::find(platform)?;
         let starts = clusters.iter().map(|name| {
             let assets = &assets;
             async move {
@@ -49,6 +54,9 @@ impl RealServer {
                         // A lab that was killed could not clean up.
                         let _ = std::fs::remove_dir_all(&dir);
                         ControlPlane::start(assets, dir, clock).await?
+                    }
+                    None if platform == Platform::OpenShift => {
+                        ControlPlane::start(assets, control_plane::temporary()?, clock).await?
                     }
                     None => match pool::take() {
                         Some(plane) => plane,
@@ -61,6 +69,7 @@ impl RealServer {
                         }
                     },
                 };
+                plane.add_policies(assets, first_block(name)).await?;
                 Self::on(plane, shutdown).await
             }
         });
@@ -91,6 +100,7 @@ impl RealServer {
             authority: plane.authority.clone(),
             admin: plane.admin.clone(),
             simulators: plane.simulators.clone(),
+            pod_creator: plane.pod_creator.clone(),
             begun: length(&log),
             log,
             plane: Mutex::new(Some(plane)),
@@ -125,6 +135,11 @@ impl RealServer {
     /// Token of the simulators, an administrator of another name.
     pub fn simulators_token(&self) -> &str {
         &self.simulators
+    }
+
+    /// The simulators' token without an administrator's permissions.
+    pub fn pod_creator_token(&self) -> &str {
+        &self.pod_creator
     }
 
     /// The position that the audit log has reached.

@@ -14,6 +14,8 @@ use super::{Requeue, Sim, absent_is_fine, drive};
 
 /// The SecurityContextConstraints with their CRD, and who may use them.
 pub(crate) const MANIFESTS: &str = include_str!("openshift.yaml");
+/// The permissions with which the simulated controllers create pods, also on OpenShift's own API server.
+pub(crate) const CONTROLLERS_ROLE: &str = include_str!("openshift-controllers.yaml");
 
 const USERS: &str = "openshift.io/sa.scc.uid-range";
 const GROUPS: &str = "openshift.io/sa.scc.supplemental-groups";
@@ -22,14 +24,18 @@ const FIRST_USER: u64 = 1_000_000_000;
 const BLOCK_SIZE: u64 = 10_000;
 const LEVELS_PER_BLOCK: u64 = 5;
 
-/// Starts the controller.
-pub(crate) fn start(sim: &Arc<Sim>) {
-    // Real clusters have had different numbers of namespaces.
-    let next_block = Arc::new(AtomicU64::new(match sim.cluster.as_str() {
+/// The block of a cluster's next namespace. Real clusters have had different numbers of namespaces.
+pub(crate) fn first_block(cluster: &str) -> u64 {
+    match cluster {
         "east" => 68,
         "west" => 91,
         _ => 50,
-    }));
+    }
+}
+
+/// Starts the controller.
+pub(crate) fn start(sim: &Arc<Sim>) {
+    let next_block = Arc::new(AtomicU64::new(first_block(&sim.cluster)));
     drive(sim, sim.controller("Namespace"), move |sim, namespace| {
         allocate(sim, namespace, next_block.clone())
     });

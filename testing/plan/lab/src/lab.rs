@@ -90,6 +90,8 @@ impl CombinedLab {
         Box::pin(async move {
             let webhooks = lab.webhooks;
             let is_interactive = lab.dir.is_some();
+            // An installation must find Velero where OpenShift has it.
+            let has_oadp = options.bare && !lab.platform.is_kubernetes();
             let array = engines.ramen.then(|| Ramen::prepare(&lab)).transpose()?;
             let prepare = || SiteRecoveryLab::prepare(&lab, &shutdown);
             let prepared = engines.site_recovery.then(prepare).transpose()?;
@@ -97,10 +99,11 @@ impl CombinedLab {
             let mut lab = Lab::start(lab, &apps, shutdown).await?;
             let (mut testudo, mut ramen) = (None, None);
             if engines.testudo {
-                let own = testudo::Options {
+                let mut own = testudo::Options {
                     operator: !options.bare,
                     ..Default::default()
                 };
+                own.velero.namespace = has_oadp.then(|| "openshift-adp".into());
                 testudo = Some(Box::pin(Testudo::install(&mut lab, own)).await?);
             }
             if let Some(array) = array {
