@@ -5,7 +5,7 @@ use anyhow::ensure;
 use crate::api::{Api, CORE, is_ready};
 use crate::layout::{self, Cluster, Engine, Node, STORE, STORE_KEYS};
 use crate::shell::{progress, until, user};
-use crate::{ceph, daemons, kubevirt, network, nodes, topolvm};
+use crate::{ceph, daemons, kubevirt, network, nodes, registry, topolvm};
 
 /// Starts all clusters for the first time. `install_storage` is called for each in Ramen's stories with nodes.
 pub async fn create(
@@ -22,6 +22,9 @@ pub async fn create(
     }
     if engine == Engine::SiteRecovery && !layout::LIBVIRT.is_set() {
         daemons::start_independent("ledger", "farshore-bed ledger")?;
+    }
+    if layout::REGISTRY.is_set() {
+        registry::start()?;
     }
     for node in Node::all() {
         nodes::create_disks(node).await?;

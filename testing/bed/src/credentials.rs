@@ -9,6 +9,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use serde_json::{Value, json};
 
 use crate::layout::{self, Cluster, Engine};
+use crate::registry;
 
 /// Users whose tokens are `<cluster>-<user>`, with the names and groups that the API server gives them.
 const USERS: [(&str, &str, &str); 3] = [
@@ -36,6 +37,10 @@ pub fn create() -> anyhow::Result<()> {
     let ca = CertifiedIssuer::self_signed(ca, KeyPair::generate()?)?;
     fs::write(pki.join("ca.crt"), ca.pem())?;
     fs::write(pki.join("ca.key"), ca.key().serialize_pem())?;
+    let key = KeyPair::generate()?;
+    let certificate = CertificateParams::new([registry::HOST.to_owned()])?.signed_by(&key, &ca)?;
+    fs::write(pki.join("registry.crt"), certificate.pem())?;
+    fs::write(pki.join("registry.key"), key.serialize_pem())?;
     for cluster in Cluster::ALL {
         let folder = cluster.folder();
         fs::create_dir_all(folder.join("tls"))?;

@@ -10,7 +10,7 @@ use crate::layout::{self, Engine};
 use crate::packages::{self, Packages};
 use crate::peers::{self, Peers, VELERO};
 use crate::shell::{progress, quote, run};
-use crate::{ceph, previous, release, topolvm};
+use crate::{ceph, previous, registry, release, topolvm};
 
 /// The registry that `docs/install/` uses as its example. Nodes have the images already and never contact it.
 pub const REGISTRY: &str = "registry.example:5000/dr";
@@ -186,6 +186,7 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
     let version = env!("CARGO_PKG_VERSION");
     let engine = Engine::current();
     let (product, others) = match engine {
+        Engine::SiteRecovery if layout::REGISTRY.is_set() => ("", registry::node_settings()),
         Engine::SiteRecovery => (PRODUCT, site_recovery_images().await?),
         Engine::Testudo => ("testudo-operator", testudo_images().await?),
         Engine::Ramen if layout::VOLSYNC.is_set() => ("", volsync_images().await?),

@@ -19,6 +19,7 @@ mod peers;
 mod previous;
 mod programs;
 mod ramen_bed;
+mod registry;
 mod relay;
 mod release;
 mod shell;
@@ -92,6 +93,14 @@ enum Command {
         /// Run Site Recovery's story of drains and a retired node in place of the main one
         #[arg(long, group = "story")]
         maintenance: bool,
+        /// Run the tutorial's installation in place of the main story, with the images in this storage folder of docker-registry
+        #[arg(
+            long,
+            group = "story",
+            value_name = "FOLDER",
+            conflicts_with = "release"
+        )]
+        registry: Option<PathBuf>,
         /// Run Testudo's story with TopoLVM's snapshots, Helm and CloudNativePG in place of the main one
         #[arg(long, group = "story")]
         applications: bool,
@@ -198,6 +207,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
             backup,
             unattended,
             maintenance,
+            registry,
             applications,
             volsync,
             ceph,
@@ -217,6 +227,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
                 (backup, Variant::Backup),
                 (unattended, Variant::Unattended),
                 (maintenance, Variant::Maintenance),
+                (registry.is_some(), Variant::Tutorial),
                 (applications, Variant::Applications),
                 (volsync, Variant::VolSync),
                 (ceph, Variant::Ceph),
@@ -232,6 +243,9 @@ async fn run(command: Command) -> anyhow::Result<()> {
             if unattended {
                 dns::prepare().await?;
             }
+            if let Some(folder) = &registry {
+                registry::check(folder).await?;
+            }
             // These stories run on the bed of another.
             let variant = match (build.engine, variant) {
                 (Engine::Testudo, Variant::Points | Variant::Benchmark) => Variant::Main,
@@ -240,7 +254,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
                 }
                 _ => variant,
             };
-            test(build, variant, upgrade, steps, keep, from).await
+            test(build, variant, upgrade, registry, steps, keep, from).await
         }
         Command::Exec { command } => {
             let error = shell::in_bed(&command[0])
@@ -278,6 +292,7 @@ async fn test(
     build: Build,
     variant: Variant,
     upgrade: Option<previous::Release>,
+    registry: Option<PathBuf>,
     mut steps: Vec<String>,
     keep: bool,
     from: Option<String>,
@@ -321,7 +336,8 @@ async fn test(
             (variant == Variant::Applications) == layout::APPLICATIONS.is_set()
                 && (variant == Variant::Libvirt) == layout::LIBVIRT.is_set()
                 && (variant == Variant::VolSync) == layout::VOLSYNC.is_set()
-                && (variant == Variant::Ceph) == layout::CEPH.is_set(),
+                && (variant == Variant::Ceph) == layout::CEPH.is_set()
+                && (variant == Variant::Tutorial) == layout::REGISTRY.is_set(),
             "--from: the running bed is for another story"
         );
     }
@@ -330,6 +346,9 @@ async fn test(
             // First, because both builds may use one target folder.
             if let Some(release) = upgrade {
                 previous::select(release).await?;
+            }
+            if let Some(folder) = &registry {
+                registry::select(folder)?;
             }
             up(build).await?;
         }

@@ -1,6 +1,6 @@
 //! The parts of `soak`.
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
 use super::part::{Part, UPSTREAM_CRDS, VELERO};
 use super::shell::Shell;
@@ -145,6 +145,12 @@ pub(super) const PARTS: &[Part] = &[
         dist,
     )
     .tools(&["buildah", "mmdebstrap"]),
+    Part::new(
+        "registry",
+        "cargo xtask push compiles the images, and the test bed installs them as the tutorial does",
+        registry,
+    )
+    .tools(&["buildah", "mmdebstrap", "docker-registry"]),
     Part::new(
         "bed/story",
         "Site Recovery's story on the test bed",
@@ -299,6 +305,17 @@ fn dist(shell: &mut Shell) -> Result<()> {
     run(dist.arg("--base").arg(base).arg("--out").arg(&out))?;
     let mut check = shell.command("sha256sum");
     run(check.args(["--check", "SHA256SUMS"]).current_dir(out))
+}
+
+fn registry(shell: &mut Shell) -> Result<()> {
+    let bed = shell.built("dev", "farshore-bed")?;
+    let programs = bed.parent().context("the bed has no folder")?;
+    shell.put_on_path(programs.into())?;
+    let place = tempfile::tempdir()?;
+    run(shell.command("testing/registry/push").arg(place.path()))?;
+    let mut test = shell.command(&bed);
+    test.args(["test", "--programs"]).arg(programs);
+    run(test.arg("--registry").arg(place.path().join("registry")))
 }
 
 fn bed(shell: &mut Shell, story: &str) -> Result<()> {

@@ -30,6 +30,7 @@ pub enum Variant {
     Backup,
     Unattended,
     Maintenance,
+    Tutorial,
     Applications,
     VolSync,
     Ceph,
@@ -54,7 +55,8 @@ pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Re
             | Variant::DeletedNamespace
             | Variant::Backup
             | Variant::Unattended
-            | Variant::Maintenance,
+            | Variant::Maintenance
+            | Variant::Tutorial,
         ) => {
             bail!("only Site Recovery has that story")
         }

@@ -17,6 +17,7 @@ mod specs;
 mod standby;
 mod storage;
 mod strict;
+mod tutorial;
 pub mod unattended;
 mod upgrade;
 mod user;
@@ -85,6 +86,8 @@ pub enum Step {
     RestorePoint,
     CutDuringPoint,
     FollowStatus,
+    Tutorial,
+    Pulled,
 }
 
 pub fn steps(variant: Variant) -> &'static [Step] {
@@ -135,6 +138,7 @@ pub fn steps(variant: Variant) -> &'static [Step] {
         ],
         Variant::Points => &[Install, ProtectTwoDisks, RestorePoint],
         Variant::PointCut => &[Install, ProtectTwoDisks, Plan, CutDuringPoint, FollowStatus],
+        Variant::Tutorial => &[Tutorial, Pulled],
         _ => &[
             Install,
             StartVms,
@@ -292,6 +296,8 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::RestorePoint => points::restore().await,
         Step::CutDuringPoint => point_cut::cut().await,
         Step::FollowStatus => point_cut::follow_status().await,
+        Step::Tutorial => tutorial::install().await,
+        Step::Pulled => tutorial::pulled().await,
         Step::Verify => storage::verify().await,
         Step::LimitCpu => limit_cpu().await,
         Step::SlowFailover => {
