@@ -54,13 +54,17 @@ pub fn open(steps: &[Step], kind: &str, object: &mut Value) {
     }
 }
 
+/// False if no step changes an object of this kind whose JSON is within the text.
+pub fn may_apply(steps: &[Step], kind: &str, text: &str) -> bool {
+    steps.iter().any(|step| {
+        step.kind == kind
+            && (step.marks.is_empty() || step.marks.iter().any(|mark| text.contains(mark)))
+    })
+}
+
 /// As [`open`], from JSON text. None if the object is current already.
 pub fn open_text(steps: &[Step], kind: &str, json: &str) -> Option<Value> {
-    let may_apply = |step: &Step| {
-        step.kind == kind
-            && (step.marks.is_empty() || step.marks.iter().any(|mark| json.contains(mark)))
-    };
-    if !steps.iter().any(may_apply) {
+    if !may_apply(steps, kind, json) {
         return None;
     }
     let stored: Value = serde_json::from_str(json).ok()?;

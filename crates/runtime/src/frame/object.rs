@@ -1,6 +1,7 @@
 //! An object from an API server: its JSON text, and each type that it has been decoded as.
 
 use std::any::{Any, TypeId};
+use std::borrow::Cow;
 use std::sync::{Arc, Mutex};
 
 use farshore_common::Cause;
@@ -8,7 +9,7 @@ use farshore_common::migrate::{self, Step};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::raw::{self, Fields, Outline};
+use super::raw::{self, Document, Fields, Outline};
 use super::source::{Collection, Kept};
 use super::text::Text;
 use crate::connection::lock;
@@ -87,35 +88,60 @@ impl Format<'_> {
 
 impl Object {
     pub fn new(json: &str, format: Format) -> Result<Arc<Self>, Cause> {
-        Self::opened(json, &raw::fields(json)?, format)
-    }
-
-    /// From a part of a list or an event, which has been validated as a whole.
-    pub fn from_part(json: &str, format: Format) -> Result<Arc<Self>, Cause> {
-        Self::opened(json, &raw::split(json)?, format)
-    }
-
-    fn opened(json: &str, top: &Fields, format: Format) -> Result<Arc<Self>, Cause> {
+        let object = Document::parse(json, &["metadata"])?;
         // A bookmark has only metadata, and so has the answer to a read of metadata.
-        if raw::field(top, "spec").is_some()
+        if raw::field(&object.fields, "spec").is_some()
             && let Some(opened) = migrate::open_text(format.steps, &format.collection.kind, json)
         {
-            return Self::current(&raw::split(&opened.to_string())?, format, true);
+            return Self::from_current(&opened.to_string(), format, true);
         }
-        Self::current(top, format, false)
+        Self::current(&object, format, false)
+    }
+
+    /// The type and the object of a watch's event. An error for one of the type `ERROR`.
+    pub fn from_event<'a>(
+        line: &'a str,
+        format: Format,
+    ) -> Result<(Cow<'a, str>, Arc<Self>), Cause> {
+        let event = Document::parse(line, &["object", "metadata"])?;
+        let type_ = raw::text(raw::field(&event.fields, "type").unwrap_or_default());
+        let object = event
+            .inner
+            .ok_or("the watch sent an event without an object")?;
+        if type_ == "ERROR" {
+            let message = raw::field(&object.fields, "message").unwrap_or_default();
+            return Err(raw::text(message).into_owned().into());
+        }
+        let object = match migrate::may_apply(format.steps, &format.collection.kind, line) {
+            true => Self::new(Outline::new(line).at("/object").unwrap_or_default(), format),
+            false => Self::current(&object, format, false),
+        };
+        Ok((type_, object?))
     }
 
     /// The same object, with what another cache keeps of it.
     pub fn reduced(&self, format: Format) -> Result<Arc<Self>, Cause> {
-        Self::current(&raw::split(&self.json())?, format, self.needs_migration)
+        Self::from_current(&self.json(), format, self.needs_migration)
     }
 
-    fn current(top: &Fields, format: Format, needs_migration: bool) -> Result<Arc<Self>, Cause> {
-        let metadata = raw::split(raw::field(top, "metadata").unwrap_or("{}"))?;
-        let of = |key| raw::field(&metadata, key);
+    fn from_current(json: &str, format: Format, needs_migration: bool) -> Result<Arc<Self>, Cause> {
+        Self::current(
+            &Document::parse(json, &["metadata"])?,
+            format,
+            needs_migration,
+        )
+    }
+
+    fn current(
+        object: &Document,
+        format: Format,
+        needs_migration: bool,
+    ) -> Result<Arc<Self>, Cause> {
+        let (top, none) = (&object.fields, Fields::new());
+        let metadata = object.inner.as_ref().map_or(&none, |it| &it.fields);
+        let of = |key| raw::field(metadata, key);
         let text = |key| of(key).map(raw::text).unwrap_or_default();
-        let length: usize = top
-            .iter()
+        let length: usize = (top.iter().chain(metadata))
             .map(|(key, value)| key.len() + value.len() + 4)
             .sum();
         let mut out = String::with_capacity(length + 80);
@@ -123,7 +149,7 @@ impl Object {
         out.push_str(of("resourceVersion").unwrap_or("null"));
         let content = out.len();
         let skipped = ["resourceVersion", "managedFields"];
-        format.write(&mut out, "/metadata", &metadata, &skipped);
+        format.write(&mut out, "/metadata", metadata, &skipped);
         let own = format.own_status_entries(of("managedFields").unwrap_or_default());
         if !own.is_empty() {
             out.extend([r#","managedFields":["#, &own.join(","), "]"]);
@@ -134,7 +160,7 @@ impl Object {
         } = format.collection;
         out.extend([r#"},"apiVersion":""#, api_version, r#"","kind":""#, kind]);
         out.push('"');
-        format.write(&mut out, "", top, &["metadata", "apiVersion", "kind"]);
+        format.write(&mut out, "", top, &["apiVersion", "kind"]);
         out.push('}');
         Ok(Arc::new(Self {
             key: Arc::new((text("namespace").into(), text("name").into())),

@@ -1,40 +1,70 @@
 //! Finds fields in JSON text. That takes a fraction of the time and memory that a parsed tree takes.
 //!
-//! [`fields`] validates a response, once. All else takes valid text, and only looks for where its values end.
+//! [`fields`] and [`Document::parse`] validate a response, once. All else takes valid text, and only looks for where its values end.
 
 use std::borrow::Cow;
 use std::fmt;
 
 use serde::Deserializer;
-use serde::de::{MapAccess, Visitor};
+use serde::de::{DeserializeSeed, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 /// The keys of an object without their quotes, each with the text of its value.
 pub(super) type Fields<'a> = Vec<(&'a str, &'a str)>;
 
-struct Split;
+/// An object whose value at one key is split too, and so on along a path. Splitting one level at a time would go through the
+/// `managedFields`, which are half of the text, once for each level.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Document<'a> {
+    /// Without that key.
+    pub fields: Fields<'a>,
+    /// What is at that key.
+    pub inner: Option<Box<Self>>,
+}
 
-impl<'a> Visitor<'a> for Split {
-    type Value = Fields<'a>;
+impl<'a> Document<'a> {
+    /// An error if the text, or what it has along the path, is not a JSON object.
+    pub fn parse(json: &'a str, path: &[&str]) -> Result<Self, String> {
+        let split = Split(path).deserialize(&mut serde_json::Deserializer::from_str(json));
+        split.map_err(|why| format!("the response is not a JSON object: {why}"))
+    }
+}
+
+struct Split<'p>(&'p [&'p str]);
+
+impl<'a> DeserializeSeed<'a> for Split<'_> {
+    type Value = Document<'a>;
+
+    fn deserialize<D: Deserializer<'a>>(self, from: D) -> Result<Document<'a>, D::Error> {
+        from.deserialize_map(self)
+    }
+}
+
+impl<'a> Visitor<'a> for Split<'_> {
+    type Value = Document<'a>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object")
     }
 
-    fn visit_map<M: MapAccess<'a>>(self, mut map: M) -> Result<Fields<'a>, M::Error> {
-        let mut fields = Vec::with_capacity(12);
-        while let Some((key, value)) = map.next_entry::<&RawValue, &RawValue>()? {
-            let key = key.get();
-            fields.push((&key[1..key.len() - 1], value.get()));
+    fn visit_map<M: MapAccess<'a>>(self, mut map: M) -> Result<Document<'a>, M::Error> {
+        let (mut fields, mut inner) = (Vec::with_capacity(12), None);
+        while let Some(key) = map.next_key::<&RawValue>()? {
+            let key = &key.get()[1..key.get().len() - 1];
+            match self.0 {
+                [next, rest @ ..] if *next == key => {
+                    inner = Some(Box::new(map.next_value_seed(Split(rest))?));
+                }
+                _ => fields.push((key, map.next_value::<&RawValue>()?.get())),
+            }
         }
-        Ok(fields)
+        Ok(Document { fields, inner })
     }
 }
 
 /// An error if the text is not a JSON object.
 pub(super) fn fields(json: &str) -> Result<Fields<'_>, String> {
-    let split = serde_json::Deserializer::from_str(json).deserialize_map(Split);
-    split.map_err(|why| format!("the response is not a JSON object: {why}"))
+    Document::parse(json, &[]).map(|it| it.fields)
 }
 
 /// As [`fields`], for text that is known to be valid JSON.
@@ -221,6 +251,20 @@ mod tests {
             assert!(items(&json).is_empty());
             assert_eq!(split(list), fields(list));
         }
+    }
+
+    #[test]
+    fn a_document_is_split_along_its_path() {
+        let json =
+            r#"{"object": {"spec": {"metadata": 1}, "metadata": {"name": "a"}}, "type": "ADDED"}"#;
+        let event = Document::parse(json, &["object", "metadata"]).unwrap();
+        assert_eq!(event.fields, [("type", r#""ADDED""#)]);
+        let object = event.inner.unwrap();
+        assert_eq!(object.fields, [("spec", r#"{"metadata": 1}"#)]);
+        assert_eq!(object.inner.unwrap().fields, [("name", r#""a""#)]);
+        assert_eq!(Document::parse(json, &["absent"]).unwrap().inner, None);
+        assert!(Document::parse(json, &["type"]).is_err());
+        assert!(Document::parse(&json[..50], &["object", "metadata"]).is_err());
     }
 
     #[test]

@@ -16,7 +16,6 @@ use super::cache::Cache;
 use super::caches::Caches;
 use super::context::Frame;
 use super::object::{Key, Object};
-use super::raw::{self, Outline};
 use super::requests::Requests;
 use super::source::Source;
 use crate::connection::lock;
@@ -183,7 +182,7 @@ impl<'a> Watcher<'a> {
                 &["BadRequest"]
             };
             let mut keep = |json: &str| {
-                listed.event(Object::from_part(json, requests.format(watch.kept))?, false);
+                listed.event(Object::new(json, requests.format(watch.kept))?, false);
                 Ok(())
             };
             match requests
@@ -225,14 +224,7 @@ impl<'a> Watcher<'a> {
         let mut lines = Box::pin(stream.map_err(|error| failure::cause_of(&error))?).lines();
         while let Some(line) = lines.next().await {
             let line = line.map_err(|why| why.to_string())?;
-            let event = raw::fields(&line)?;
-            let [kind, json] =
-                ["type", "object"].map(|key| raw::field(&event, key).unwrap_or_default());
-            let kind = raw::text(kind);
-            if kind == "ERROR" {
-                return Err(Outline::new(json).text("/message").into_owned().into());
-            }
-            let object = Object::from_part(json, requests.format(watch.kept))?;
+            let (kind, object) = Object::from_event(&line, requests.format(watch.kept))?;
             *version = object.resource_version();
             if kind != "BOOKMARK" {
                 self.caches(|caches, source| {

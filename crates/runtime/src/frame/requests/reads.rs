@@ -124,11 +124,6 @@ impl Requests {
         Ok(self.share(Object::new(json, self.format(Kept::default()))?))
     }
 
-    /// The same for an item of a list.
-    fn learn_item(&self, json: &str) -> Result<Arc<Object>, Cause> {
-        Ok(self.share(Object::from_part(json, self.format(Kept::default()))?))
-    }
-
     fn share(&self, object: Arc<Object>) -> Arc<Object> {
         let format = self.format(Kept::default());
         // A replaced kubeconfig may have led to another server, with versions of its own.
@@ -319,13 +314,13 @@ impl Requests {
     ) -> Result<bool, Cause> {
         let params = ListParams::default().labels(selector);
         if self.max_age.is_none() {
-            let mut keep = |json: &str| keep(self.learn_item(json)?);
+            let mut keep = |json: &str| keep(self.learn(json)?);
             let version = self.pages(params, false, expected, &mut keep).await?;
             return Ok(version.is_some());
         }
         let live = async {
             let mut all = Vec::new();
-            let mut push = |json: &str| Ok(self.learn_item(json).map(|object| all.push(object))?);
+            let mut push = |json: &str| Ok(self.learn(json).map(|object| all.push(object))?);
             let version = self.pages(params, false, expected, &mut push).await?;
             Ok(version.map(|_| all))
         };
