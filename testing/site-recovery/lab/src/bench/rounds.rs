@@ -2,21 +2,23 @@
 //!
 //! Both go from west to east and back, so that the managers find the VMs where they left them.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use farshore_lab::bench::cost::Cost;
 use farshore_lab::lab::Lab;
 use farshore_lab::objects::name_of;
 use farshore_lab::topology::CLUSTERS;
 use farshore_lab::wait::eventually;
 use futures::{StreamExt, TryStreamExt, stream};
+use kube::runtime::watcher::Event;
 use serde_json::json;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::floor::{self, Floor};
 use super::setup::all_ready;
-use crate::user::{User, Vm};
+use crate::user::{User, Vm, has_ended};
 
 /// FailoverRequests that are created at a time.
 const AT_ONCE: usize = 16;
@@ -120,6 +122,21 @@ pub(super) async fn fail_over(
     };
     let all = stream::iter(groups).map(Ok);
     all.try_for_each_concurrent(AT_ONCE, create).await?;
+    // A watch, as the floor has. The request lists every VM, so polling it would take time from the failover.
+    let mut open = BTreeSet::from_iter(groups.iter().map(name));
+    let mut events = user.hub("FailoverRequest").events();
+    while !open.is_empty() {
+        let event = timeout(user.patience().1, events.next())
+            .await
+            .ok()
+            .flatten();
+        let event = event.with_context(|| format!("timed out waiting for {open:?}"))?;
+        if let Event::Apply(request) | Event::InitApply(request) = event
+            && has_ended(&request)
+        {
+            open.remove(name_of(&request));
+        }
+    }
     for group in groups {
         user.failover_completed(&name(group)).await?;
     }

@@ -325,12 +325,8 @@ impl<'a> User<'a> {
 
     /// Waits until a failover ends and returns it.
     pub async fn failover_ended(&self, name: &str) -> anyhow::Result<FailoverRequest> {
-        let ended = |request: &Value| {
-            let state = serde_json::from_value::<FailoverState>(request["status"]["state"].clone());
-            state.is_ok_and(|state| state.is_terminal(request["spec"]["queue"] == true))
-        };
         Ok(serde_json::from_value(
-            self.until("FailoverRequest", name, &ended).await?,
+            self.until("FailoverRequest", name, &has_ended).await?,
         )?)
     }
 
@@ -402,4 +398,10 @@ impl<'a> User<'a> {
             .await
             .map(drop)
     }
+}
+
+/// Whether a FailoverRequest has ended.
+pub(crate) fn has_ended(request: &Value) -> bool {
+    let state = serde_json::from_value::<FailoverState>(request["status"]["state"].clone());
+    state.is_ok_and(|state| state.is_terminal(request["spec"]["queue"] == true))
 }
