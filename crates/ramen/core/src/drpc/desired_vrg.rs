@@ -10,7 +10,6 @@ use farshore_ramen_api::meta::{annotations, labels};
 use farshore_ramen_api::policy::{DrType, PeerClass, PeerClasses};
 use farshore_ramen_api::vrg::{AsyncSpec, PrimaryReport, VolumeReplicationGroupSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde_json::json;
 
 use super::site::DesiredState;
 use super::{Observed, Pass, Site, Step, left_out, volsync};
@@ -29,11 +28,8 @@ pub(super) fn send(pass: &mut Pass, site: &Site, want: &DesiredState) {
         Seen::Present(_) => {}
         Seen::Absent if site.view.unknown().is_some() => return,
         Seen::Absent => {
-            pass.steps.extend(o.namespace().map(|name| Step::Namespace {
-                cluster: site.name.clone(),
-                name: name.into(),
-                manifest: json!({}),
-            }));
+            let create = |name: &str| Step::CreateNamespace(site.name.clone(), name.into());
+            pass.steps.extend(o.namespace().map(create));
         }
     }
     pass.steps

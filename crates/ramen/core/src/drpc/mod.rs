@@ -136,6 +136,8 @@ pub enum Step {
         /// Its labels and annotations.
         manifest: Value,
     },
+    /// Creates this namespace on a cluster, with Ramen's label. One that exists stays as it is.
+    CreateNamespace(String, String),
     /// Removes what the hub kept for talking to a cluster about a namespace.
     ForgetNamespace(String, String),
     /// Tells a cluster that its VRG shall be this.

@@ -5,19 +5,15 @@ use std::collections::BTreeMap;
 
 use farshore_common::converge::Write;
 use farshore_common::meta;
-use farshore_common::object::{annotation, creation_time, find, is_deleted, label, namespace, uid};
+use farshore_common::object::{annotation, find, is_deleted, label, namespace, uid};
 use farshore_common::users::{COPIED_FROM, Pair, RangeProblem, UserRanges};
 use farshore_ramen_api::inventory::Needs;
 use farshore_ramen_api::meta::annotations::{DESTINATION, PRIMARY_CLUSTER};
 use farshore_ramen_api::meta::labels::CREATED_BY_RAMEN;
-use jiff::SignedDuration;
 use serde_json::{Value, json};
 
 use super::{Observed, Pass, pvc};
 use crate::kinds::NAMESPACE;
-
-/// The hub sends a VRG's own namespace just before the VRG. It cannot label that one, since OCM would also label one that exists.
-const SENT_TOGETHER: SignedDuration = SignedDuration::from_secs(30);
 
 impl Observed {
     /// Whether it must know which ranges other namespaces have.
@@ -67,20 +63,13 @@ impl Observed {
         if assigned == *wanted
             || is_deleted(found)
             || !annotation(found, COPIED_FROM).is_empty()
-            || !self.has_created(&wanted.namespace, found)
+            || label(found, CREATED_BY_RAMEN) != "true"
             || self.has_files_in(&wanted.namespace)
         {
             return None;
         }
         let annotations = wanted.annotations_if_free(&self.cluster_namespaces[..]);
         (!annotations.is_empty()).then_some((found, annotations))
-    }
-
-    fn has_created(&self, name: &str, found: &Value) -> bool {
-        let times = creation_time(found).zip(creation_time(&self.vrg.metadata));
-        let came_with_vrg = name == meta::namespace(&self.vrg.metadata)
-            && times.is_some_and(|(namespace, vrg)| vrg.duration_since(namespace) <= SENT_TOGETHER);
-        label(found, CREATED_BY_RAMEN) == "true" || came_with_vrg
     }
 
     /// A replica of VolSync has none until its first snapshot.
@@ -151,10 +140,10 @@ mod tests {
     use crate::vrg::{Step, decide};
 
     const NOW: &str = "2030-01-01T00:00:00Z";
-    const EARLIER: &str = "2029-01-01T00:00:00Z";
 
-    fn with_range(name: &str, users: &str, created: &str) -> Value {
-        json!({"metadata": {"name": name, "creationTimestamp": created, "annotations": {UID_RANGE: users}}})
+    /// As old as the VRG, which does not make it Ramen's.
+    fn with_range(name: &str, users: &str) -> Value {
+        json!({"metadata": {"name": name, "creationTimestamp": NOW, "annotations": {UID_RANGE: users}}})
     }
 
     fn observed(role: &str, namespaces: Vec<Value>) -> Observed {
@@ -170,29 +159,23 @@ mod tests {
 
     #[test]
     fn a_primary_reports_its_ranges() {
-        let o = observed("primary", vec![with_range("shop", "6000/100", NOW)]);
+        let o = observed("primary", vec![with_range("shop", "6000/100")]);
         let needs = decide(&o, Timestamp::UNIX_EPOCH).status.needs.unwrap();
         assert_eq!(needs.user_ranges[0].users, "6000/100");
     }
 
     #[test]
     fn only_a_namespace_of_ours_gets_a_free_range_and_every_other_difference_is_named() {
-        let ours = with_range("shop", "7000/100", NOW);
-        let mut labelled = with_range("shop", "7000/100", EARLIER);
-        labelled["metadata"]["labels"][CREATED_BY_RAMEN] = json!("true");
-        let other = with_range("other", "5000/100", EARLIER);
+        let mut ours = with_range("shop", "7000/100");
+        ours["metadata"]["labels"][CREATED_BY_RAMEN] = json!("true");
+        let other = with_range("other", "5000/100");
         for (namespaces, is_copied, recoverable) in [
             (vec![ours.clone()], true, None),
-            (vec![labelled], true, None),
-            (vec![with_range("shop", "5000/100", NOW)], false, None),
-            (
-                vec![with_range("shop", "7000/100", EARLIER)],
-                false,
-                Some("False"),
-            ),
+            (vec![with_range("shop", "5000/100")], false, None),
+            (vec![with_range("shop", "7000/100")], false, Some("False")),
             (vec![ours, other.clone()], false, Some("False")),
             (
-                vec![with_range("shop", "5000/100", NOW), other],
+                vec![with_range("shop", "5000/100"), other],
                 false,
                 Some("Unknown"),
             ),

@@ -146,6 +146,9 @@ async fn act(cx: &Context, o: &mut Observed, steps: &[Step]) -> Result<()> {
                 Err(error) if lacks_permission_to_label(&error.0) => labelled = Err(error),
                 sent => result = result.and(sent),
             },
+            Step::CreateNamespace(cluster, name) => {
+                result = result.and(cx.to(cluster).create(&namespace_of(name)).await)
+            }
             Step::ForgetNamespace(cluster, name) => {
                 result = result.and(cx.to(cluster).forget(&namespace_of(name)).await)
             }

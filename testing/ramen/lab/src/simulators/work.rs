@@ -104,7 +104,12 @@ impl Simulator for Agent {
                 let existed = !live.is_null();
                 let ordinal = each.len();
                 let about = json!({ "ordinal": ordinal, "kind": target.0, "namespace": target.1, "name": target.2 });
-                let refusal = match self.apply(target, manifest, live).await {
+                let applied = if existed && is_create_only(&work, manifest) {
+                    Ok(())
+                } else {
+                    self.apply(target, manifest, live).await
+                };
+                let refusal = match applied {
                     Ok(()) => None,
                     Err(kube::Error::Api(status)) if status.code != 409 => {
                         Some(format!("Failed to apply manifest: {}", status.message))
@@ -218,6 +223,13 @@ impl Agent {
 
 fn manifests(work: &Value) -> std::slice::Iter<'_, Value> {
     items(&work["spec"]["workload"]["manifests"])
+}
+
+fn is_create_only(work: &Value, manifest: &Value) -> bool {
+    items(&work["spec"]["manifestConfigs"]).any(|config| {
+        config["resourceIdentifier"]["name"] == name_of(manifest)
+            && config["updateStrategy"]["type"] == "CreateOnly"
+    })
 }
 
 fn target(manifest: &Value) -> Option<Key> {

@@ -12,7 +12,7 @@ use farshore_runtime::frame::{Frame, Objects};
 
 use serde_json::{Value, json};
 
-use super::{ClusterLink, RemoteObject};
+use super::{ClusterLink, IfExists, RemoteObject};
 use crate::Result;
 
 pub(in crate::hub) async fn kubeconfig(frame: &Frame, cluster: &str) -> Result<Vec<u8>, Cause> {
@@ -50,13 +50,12 @@ pub(super) async fn send(
     link: &ClusterLink<'_>,
     object: &RemoteObject,
     mut manifest: Value,
+    mode: IfExists,
 ) -> Result<()> {
     let objects = objects(link, object).await;
     if object.kind == kinds::NAMESPACE {
-        let metadata = &manifest["metadata"];
-        let is_bare = metadata["labels"].is_null() && metadata["annotations"].is_null();
         return match objects.get(&object.name).await? {
-            Some(_) if is_bare => Ok(()),
+            Some(_) if mode == IfExists::Keep => Ok(()),
             Some(_) => objects
                 .merge(&object.name, &manifest)
                 .await

@@ -130,6 +130,13 @@ impl RemoteObject {
     }
 }
 
+/// What becomes of a namespace that a cluster has already.
+#[derive(Clone, Copy, PartialEq)]
+enum IfExists {
+    Update,
+    Keep,
+}
+
 /// An object as a cluster shows it.
 pub(super) struct View {
     pub seen: Seen<Value>,
@@ -211,12 +218,21 @@ impl ClusterLink<'_> {
 
     /// Has the object made or changed. Labels and annotations of others stay.
     pub async fn send(&self, object: &RemoteObject, manifest: Value) -> Result<()> {
+        self.write(object, manifest, IfExists::Update).await
+    }
+
+    /// Has a namespace created, unless it exists. So its label proves that Ramen has created it.
+    pub async fn create(&self, namespace: &RemoteObject) -> Result<()> {
+        let manifest = json!({"metadata": {"labels": {labels::CREATED_BY_RAMEN: "true"}}});
+        self.write(namespace, manifest, IfExists::Keep).await
+    }
+
+    async fn write(&self, object: &RemoteObject, manifest: Value, mode: IfExists) -> Result<()> {
         self.may_write().await?;
+        let manifest = object.address(manifest);
         match self.transport {
-            Transport::Ocm => Box::pin(ocm::send(self, object, object.address(manifest))).await,
-            Transport::Direct => {
-                Box::pin(direct::send(self, object, object.address(manifest))).await
-            }
+            Transport::Ocm => Box::pin(ocm::send(self, object, manifest, mode)).await,
+            Transport::Direct => Box::pin(direct::send(self, object, manifest, mode)).await,
         }
     }
 

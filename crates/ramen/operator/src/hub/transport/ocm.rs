@@ -14,7 +14,7 @@ use farshore_ramen_core::migrate;
 use farshore_runtime::frame::Objects;
 use serde_json::{Value, json};
 
-use super::{ClusterLink, RemoteObject, View};
+use super::{ClusterLink, IfExists, RemoteObject, View};
 use crate::{ReconcileError, Result};
 
 pub(super) fn works(link: &ClusterLink) -> Objects<Value> {
@@ -303,6 +303,7 @@ pub(super) async fn send(
     link: &ClusterLink<'_>,
     object: &RemoteObject,
     manifest: Value,
+    mode: IfExists,
 ) -> Result<()> {
     let (works, own) = (works(link), work_name(object));
     let mut spec = json!({"workload": {"manifests": [manifest]}});
@@ -311,11 +312,19 @@ pub(super) async fn send(
         spec["deleteOption"] = json!({"propagationPolicy": "Orphan"});
     }
     let work = look_at_work(link, &own).await.known()?;
+    if mode == IfExists::Keep {
+        let identifier = json!({"resource": object.kind.plural, "name": object.name});
+        spec["manifestConfigs"] =
+            json!([{"resourceIdentifier": identifier, "updateStrategy": {"type": "CreateOnly"}}]);
+    } else if object.kind == kinds::NAMESPACE && work.is_some() {
+        // A VRG's own namespace can be a protected one too, and then has one work for both.
+        spec["manifestConfigs"] = Value::Null;
+    }
     match work {
         None => works.create(&carrier(kinds::MANIFEST_WORK, own, object, &spec)).await.map(drop),
         Some(work) if object.drpc.is_some() && !is_for(object, &carried(&work)["metadata"]) => Err(taken("ManifestWork", &own).into()),
         Some(work) if is_deleted(&work) => Err(ReconcileError::new(format!("ManifestWork {}/{own} is still being deleted", link.cluster))),
-        Some(work) if work["spec"]["workload"] == spec["workload"] => Ok(()),
+        Some(work) if mode == IfExists::Keep || work["spec"]["workload"] == spec["workload"] => Ok(()),
         Some(work) => works.merge(&own, &json!({"metadata": {"resourceVersion": work["metadata"]["resourceVersion"]}, "spec": spec})).await,
     }
 }

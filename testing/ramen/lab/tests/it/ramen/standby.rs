@@ -13,7 +13,10 @@ use serde_json::{Value, json};
 use super::steps::*;
 use super::{CheckedUser, pass};
 
-on_both_transports!(namespaces_are_copied_when_added_and_released_when_removed);
+on_both_transports!(
+    namespaces_are_copied_when_added_and_released_when_removed,
+    only_a_namespace_that_ramen_has_created_gets_its_label,
+);
 
 fn claim(namespace: &str, name: &str) -> Value {
     json!({
@@ -32,6 +35,24 @@ async fn has_no_carriers(user: &CheckedUser, words: &[&str]) -> Result<()> {
         let mut left = user.objects("hub", kind, "").list("").await?;
         left.retain(|one| words.iter().any(|word| name_of(one).contains(word)));
         assert!(left.is_empty(), "{left:?}");
+    }
+    Ok(())
+}
+
+async fn only_a_namespace_that_ramen_has_created_gets_its_label(
+    transport: Transport,
+) -> Result<()> {
+    let user = registered(transport).await?;
+    let apps = ["new", "prepared"].map(|name| App::of(name, VOLUME));
+    user.apply("west", &namespace(&apps[1].namespace)).await?;
+    user.protect(&apps).await?;
+    let on_west = user.objects("west", "Namespace", "");
+    for (app, expected) in apps.iter().zip(["true", ""]) {
+        let found = on_west.get(&app.namespace).await?;
+        assert_eq!(
+            label(&found, "ramendr.openshift.io/created-by-ramen"),
+            expected
+        );
     }
     Ok(())
 }
