@@ -254,7 +254,7 @@ rules:
     resources: ["runtimeclasses"]
     verbs: ["get"]
   - apiGroups: ["storage.k8s.io"]
-    resources: ["csidrivers"]
+    resources: ["csidrivers", "storageclasses"]
     verbs: ["get"]
   - apiGroups: ["networking.k8s.io"]
     resources: ["ingressclasses"]

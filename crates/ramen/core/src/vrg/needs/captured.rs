@@ -1,10 +1,10 @@
 //! What the objects in a capture need.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::helm::Releases;
 use farshore_common::needs::{Api, References, Workload};
-use farshore_common::object::{controller, has_finished, name, namespace, text};
+use farshore_common::object::{controller, has_finished, items, name, namespace, text};
 use farshore_common::pod::{Need, Reference};
 use farshore_common::{ObjectRef, once};
 use k8s_openapi::api::networking::v1::Ingress;
@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::super::contents::Contents;
-use crate::kinds::{DEFINITION, PERSISTENT_VOLUME_CLAIM};
+use crate::kinds::{DEFINITION, PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS};
 
 /// The versions of Kubernetes' own workloads. An operator may complete the template of its kind in any way.
 const WORKLOAD_VERSIONS: [&str; 3] = ["v1", "apps/v1", "batch/v1"];
@@ -27,6 +27,8 @@ pub struct Captured {
     references: References,
     apis: BTreeSet<Api>,
     pub(super) releases: Releases,
+    /// The registries that are Services of the cluster, each with the workloads that pull from it.
+    pub(super) internal_registries: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Captured {
@@ -57,9 +59,24 @@ impl Captured {
     }
 
     fn add_workload(&mut self, workload: &Workload) {
-        workload.add_references(&[], &mut self.references);
+        let (user, pod) = (workload.reference().to_string(), workload.pod());
+        let mut own = References::default();
+        workload.add_references(&[], &mut own);
+        for (reference, (mut need, _)) in own.0 {
+            // A StatefulSet's PVCs are restored, so only a further replica needs the class of its template.
+            if reference.kind == STORAGE_CLASS && !has_ephemeral_volume(&pod, &reference.name) {
+                need = need.min(Need::Work);
+            }
+            self.references.add(reference, need, &user);
+        }
+        let spec = &pod["spec"];
+        for container in items(&spec["initContainers"]).chain(items(&spec["containers"])) {
+            if let Some(registry) = internal_registry(text(&container["image"])) {
+                let users = self.internal_registries.entry(registry.into());
+                users.or_default().insert(user.clone());
+            }
+        }
         // A StatefulSet would recreate these empty.
-        let user = workload.reference().to_string();
         for ordinal in workload.ordinals() {
             for (_, claim) in workload.claim_templates(ordinal) {
                 let claim = Reference::new(PERSISTENT_VOLUME_CLAIM, workload.namespace(), &claim);
@@ -98,6 +115,20 @@ impl Captured {
         self.objects
             .contains(&ObjectRef::new(kind, namespace, name))
     }
+}
+
+fn has_ephemeral_volume(pod: &Value, class: &str) -> bool {
+    items(&pod["spec"]["volumes"]).any(|volume| {
+        volume["ephemeral"]["volumeClaimTemplate"]["spec"]["storageClassName"] == class
+    })
+}
+
+/// The registry of an image, if it is a Service, as OpenShift's is. On the other cluster that name leads to another registry.
+fn internal_registry(image: &str) -> Option<&str> {
+    let (registry, _) = image.split_once('/')?;
+    let host = registry.split(':').next()?;
+    let is_service = host.trim_end_matches(".cluster.local").ends_with(".svc");
+    is_service.then_some(registry)
 }
 
 /// A workload stands for the ReplicaSets, Jobs and pods that it controls.

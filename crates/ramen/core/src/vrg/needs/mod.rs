@@ -27,8 +27,9 @@ use farshore_ramen_api::meta::annotations::{DESTINATION, IGNORE_NEEDS, PRIMARY_C
 use super::{Observed, POLL, Pass, doubts, inventory, user_ranges};
 use crate::kinds::{self, Kind, PERSISTENT_VOLUME_CLAIM};
 
-/// The kinds that a secondary looks up. The hub compares the StorageClasses of protected PVCs.
-const OF_CLUSTER: [Kind; 5] = [
+/// The kinds that a secondary looks up. Its StorageClasses are those of templates: the hub compares those of protected PVCs.
+const OF_CLUSTER: [Kind; 6] = [
+    kinds::STORAGE_CLASS,
     kinds::PRIORITY_CLASS,
     kinds::RUNTIME_CLASS,
     kinds::CSI_DRIVER,
@@ -263,6 +264,18 @@ fn left_out(o: &Observed) -> Vec<Finding> {
                 written.contains(&it),
             );
         }
+    }
+    for (registry, users) in captured.iter().flat_map(|it| &it.internal_registries) {
+        let fact = format!(
+            "The images of {} are not replicated",
+            words::list(&Vec::from_iter(users))
+        );
+        let problem = Problem::new(
+            fact,
+            format!("each cluster has its own registry {registry}"),
+        )
+        .advise("Push them to that of the other cluster");
+        report(format!("Registry {registry}"), problem, false);
     }
     if let Some(captured) = captured.filter(|_| is_filtered) {
         let here = annotation(&o.vrg.metadata, DESTINATION);

@@ -62,6 +62,52 @@ fn a_capture_needs_what_it_would_start_with_and_does_not_contain() {
 }
 
 #[test]
+fn the_classes_of_templates_and_the_images_of_an_internal_registry_are_named() {
+    const REGISTRY: &str = "image-registry.openshift-image-registry.svc:5000";
+    let claim =
+        |class: &str| json!({"metadata": {"name": "data"}, "spec": {"storageClassName": class}});
+    let pod = json!({
+        "initContainers": [{"image": format!("{REGISTRY}/shop/migrate")}],
+        "containers": [{"image": "registry.example/db"}, {"image": "library.svc"}],
+        "volumes": [{"name": "scratch", "ephemeral": {"volumeClaimTemplate": claim("local")}}],
+    });
+    let set = json!({"spec": {"template": {"spec": pod}, "volumeClaimTemplates": [claim("old")]}});
+    let mut captured = Captured::default();
+    captured.add(
+        "statefulsets.apps",
+        &object("apps/v1", "StatefulSet", "db", set),
+    );
+
+    let vrg = |annotations: Value| {
+        let spec = json!({"pvcSelector": {}, "replicationState": "primary", "s3Profiles": []});
+        let metadata = json!({"namespace": "shop", "name": "shop", "annotations": annotations});
+        let vrg = json!({"metadata": metadata, "spec": spec});
+        let mut o = Observed::new(typed(vrg), "ramen-system", Default::default());
+        o.needs.captured = Some(Arc::new(captured.clone()));
+        o
+    };
+    let classes = of_cluster(&vrg(json!({})), &captured).unwrap().objects;
+    assert_eq!(
+        Vec::from_iter(
+            classes
+                .iter()
+                .map(|it| (&*it.kind, &*it.name, it.essential))
+        ),
+        [
+            ("StorageClass", "local", true),
+            ("StorageClass", "old", false)
+        ]
+    );
+    let need = format!("Registry {REGISTRY}");
+    let found = left_out(&vrg(json!({})));
+    assert_eq!(
+        Vec::from_iter(found.iter().map(|it| (&*it.need, it.is_certain))),
+        [(&*need, false)]
+    );
+    assert!(left_out(&vrg(json!({IGNORE_NEEDS: need}))).is_empty());
+}
+
+#[test]
 fn a_bound_pvc_that_no_protection_has_is_recorded_until_it_is_accepted() {
     let spec = json!({"pvcSelector": {"matchLabels": {"app": "shop"}}, "replicationState": "primary", "s3Profiles": [], "sync": {}});
     let vrg = json!({"metadata": {"namespace": "shop", "name": "shop"}, "spec": spec});
