@@ -3,6 +3,7 @@
 use farshore_common::object::text;
 use serde_json::json;
 
+use super::zone::Zone;
 use crate::exit::Exit;
 use crate::install::component::Component;
 use crate::install::release::Change;
@@ -18,18 +19,25 @@ const ANY_NAMESPACE: &str = "default";
 pub(super) async fn review(
     changes: &[Change],
     sites: &[Site],
+    zone: Option<&Zone<'_>>,
     skip_checks: bool,
 ) -> anyhow::Result<()> {
     let (mut problems, mut is_new) = (Vec::new(), false);
     for change in changes {
-        let Some(project) = project(text(&change.values["image"]["registry"])) else {
-            continue;
-        };
+        let of_release = text(&change.values["image"]["registry"]);
         let (namespace, other_sites) = match change.target.component {
             Component::SiteRecovery => (ANY_NAMESPACE, sites),
             _ => (change.release.namespace.as_str(), &[][..]),
         };
-        for site in std::iter::once(&change.target.site).chain(other_sites) {
+        let mut pulls = vec![(&change.target.site, of_release)];
+        for site in other_sites {
+            let own = zone.and_then(|zone| zone.registry(&site.place.name));
+            pulls.push((site, own.unwrap_or(of_release)));
+        }
+        for (site, registry) in pulls {
+            let Some(project) = project(registry) else {
+                continue;
+            };
             if may_pull(site, namespace, project).await? {
                 continue;
             }

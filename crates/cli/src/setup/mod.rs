@@ -7,6 +7,7 @@ mod notices;
 mod ramen;
 pub mod renew;
 mod revocation;
+mod site_registry;
 mod stand_in;
 mod testudo;
 pub mod uninstall;
@@ -21,6 +22,7 @@ use farshore_chart::{Chart, Release};
 use serde_json::{Value, json};
 
 use self::access::{Grant, PLANS_NAMESPACE};
+use self::site_registry::Registries;
 use self::unreachable::Unreachable;
 use self::values::Setting;
 use self::zone::{Wanted, Zone};
@@ -46,6 +48,9 @@ pub struct Args {
     /// A workload cluster, with an administrator's context [default: NAME]; give it twice, the primary first
     #[arg(long, value_name = "NAME[=CONTEXT]", value_parser = site::parse)]
     site: Vec<SiteFlag>,
+    /// Site Recovery and Ramen: the registry of a site that does not pull from --registry; can be repeated
+    #[arg(long, value_name = "SITE=HOST/PATH", requires = "site")]
+    site_registry: Vec<String>,
     /// Site Recovery: create this zone from the two sites, with their permissions and credentials
     #[arg(long, value_name = "NAME", value_parser = name, requires = "site")]
     zone: Option<String>,
@@ -136,6 +141,8 @@ impl Args {
             "a zone has two sites. Give --site twice, the primary first"
         } else if has_sites && !has_zone && self.has(Component::SiteRecovery) {
             "with --site, site-recovery needs the name of the sites' zone. Add --zone NAME"
+        } else if !self.site_registry.is_empty() && !has_zone && !self.has(Component::Ramen) {
+            "--site-registry is only for site-recovery and ramen"
         } else if self.grants_points() && !has_zone {
             "--grant-access is only for testudo, plans and site-recovery"
         } else if self.allow_velero_install && !self.has(Component::Testudo) {
@@ -207,6 +214,7 @@ impl Args {
         let mut sites = site::connect(&self.site, access).await?;
         let names = Vec::from_iter(sites.iter().map(|it| it.place.name.as_str()));
         let spec = self.zone_flags.spec(&names)?;
+        let registries = site_registry::read(&self.site_registry, &names)?;
         let unreachable = Unreachable::take_from(&mut sites).await;
         // Without any site, the fault is more likely on this machine.
         if sites.is_empty() {
@@ -222,15 +230,19 @@ impl Args {
                 target.package.chart == RAMEN_SITE.chart && changes.iter().any(access::is_direct);
             let (cluster, defaults) = (target.site.cluster.clone(), target.chart.values.clone());
             let component = target.component;
-            let mut velero_namespace = None;
+            let (mut velero_namespace, mut own_registry) = (None, None);
             if target.package.chart == RAMEN_SITE.chart {
                 let found = ramen::velero_namespace(&cluster.client).await;
                 velero_namespace = Some(found.map_err(|error| cluster.failed(error))?);
+                own_registry = registries.get(&target.site.place.name);
             }
             let values = |earlier| {
                 let mut own = values::of_release(earlier, &settings, component, &defaults);
                 if needs_access {
                     own["directAccess"] = true.into();
+                }
+                if let Some(registry) = own_registry {
+                    own["image"]["registry"] = json!(registry);
                 }
                 if let Some(namespace) = &velero_namespace {
                     ramen::set_velero_namespace(&mut own, namespace);
@@ -246,13 +258,16 @@ impl Args {
             ));
         }
         Box::pin(notices::review(&changes)).await?;
+        let zone = self
+            .plan_zone(spec, registries, &changes, hub, &sites)
+            .await?;
         Box::pin(internal_registry::review(
             &changes,
             &sites,
+            zone.as_ref(),
             self.skip_checks,
         ))
         .await?;
-        let zone = self.plan_zone(spec, &changes, hub, &sites).await?;
         let is_direct = changes.iter().any(access::is_direct);
         let allows_clear_text = match &zone {
             Some(zone) => zone.allows_clear_text().await?,
@@ -316,6 +331,7 @@ impl Args {
     async fn plan_zone<'a>(
         &'a self,
         spec: Value,
+        registries: Registries,
         changes: &[Change],
         hub: &'a Site,
         sites: &'a [Site],
@@ -335,6 +351,7 @@ impl Args {
         };
         let wanted = Wanted {
             spec,
+            registries,
             clear_text: self.zone_flags.clear_text,
             points: self.grants_points(),
             monitoring,

@@ -12,6 +12,7 @@ use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionZone, names};
 use serde_json::{Value, json};
 
 use super::access::secret_name;
+use super::site_registry::{self, Registries};
 use crate::exit::Exit;
 use crate::install::component::{AGENT, CHART, Component, MANAGER, VERSION, VERSION_LABEL};
 use crate::install::rollout::condition;
@@ -36,6 +37,8 @@ const POINTS_BINDING: &str =
 pub struct Wanted {
     /// Fields of its spec.
     pub spec: Value,
+    /// The `imageRegistry` of its clusters.
+    pub registries: Registries,
     /// Set `spec.tls: false` in its policy.
     pub clear_text: bool,
     /// Permit recovery points, also if the zone exists.
@@ -92,7 +95,7 @@ impl<'a> Zone<'a> {
     /// Only reads.
     pub async fn plan(
         name: &'a str,
-        wanted: Wanted,
+        mut wanted: Wanted,
         hub: &'a Site,
         sites: &'a [Site],
     ) -> anyhow::Result<Self> {
@@ -117,7 +120,13 @@ impl<'a> Zone<'a> {
             let secret = secret_name(Component::SiteRecovery, &site.place.name);
             json!({ "name": site.place.name, "kubeconfigSecretRef": { "name": secret } })
         }));
-        let spec = merged(&json!({ "clusters": clusters }), &wanted.spec);
+        let new = json!({ "clusters": clusters });
+        if !wanted.registries.is_empty() {
+            let current = stored.as_ref().map_or(&new, |zone| &zone["spec"]);
+            wanted.spec["clusters"] =
+                site_registry::in_clusters(&current["clusters"], &wanted.registries);
+        }
+        let spec = merged(&new, &wanted.spec);
         let zone = Self {
             name,
             wanted,
@@ -135,6 +144,12 @@ impl<'a> Zone<'a> {
             rest::patch(&hub.cluster.client, &format!("{path}?dryRun=All"), &edit).await?;
         }
         Ok(zone)
+    }
+
+    /// The registry that a site is going to have, if it has its own.
+    pub fn registry(&self, site: &str) -> Option<&str> {
+        let wanted = self.wanted.registries.get(site).map(String::as_str);
+        wanted.or(named(&self.object["spec"], site)["imageRegistry"].as_str())
     }
 
     /// The patch of a stored zone that differs from the flags.
@@ -384,6 +399,7 @@ mod tests {
     fn an_upgrade_alone_permits_no_recovery_points() {
         let wanted = |points, monitoring| Wanted {
             spec: json!({}),
+            registries: Registries::new(),
             clear_text: false,
             points,
             monitoring,

@@ -7,6 +7,8 @@ use serde_json::{Value, json};
 use crate::exit::Exit;
 use crate::install::schema;
 
+const LOADER: &str = "moduleLoader/additionalProperties";
+
 #[derive(clap::Args)]
 pub struct ZoneFlags {
     /// Build and load the DRBD module on the nodes that have none, on both sites or on these
@@ -56,7 +58,7 @@ impl ZoneFlags {
                     Some((site, image)) => (vec![site], image),
                     None => (loading.clone(), text.as_str()),
                 };
-                if !is_valid_loader(&json!({ field: image })) {
+                if !fits_zone(LOADER, &json!({ field: image })) {
                     return Err(Exit::Usage.because(format!(
                         "{flag}: {image:?} is not the name of an image, such as registry.example/name:tag"
                     )));
@@ -76,7 +78,7 @@ impl ZoneFlags {
     }
 }
 
-fn require_one_of(sites: &[&str], site: &str, flag: &str) -> anyhow::Result<()> {
+pub fn require_one_of(sites: &[&str], site: &str, flag: &str) -> anyhow::Result<()> {
     if sites.contains(&site) {
         return Ok(());
     }
@@ -86,12 +88,13 @@ fn require_one_of(sites: &[&str], site: &str, flag: &str) -> anyhow::Result<()> 
     )))
 }
 
-/// By the CRD's own rules. The hub cannot be asked before it has the CRD.
-fn is_valid_loader(loader: &Value) -> bool {
-    const LOADER: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/moduleLoader/additionalProperties";
+/// Whether the CRD's own rules at this path below `spec` allow a value. The hub cannot be asked before it has the CRD.
+pub fn fits_zone(path: &str, value: &Value) -> bool {
+    let pointer =
+        format!("/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/{path}");
     let crds = json!(farshore_site_recovery_api::crds::all());
-    let rules = items(&crds).find_map(|crd| crd.pointer(LOADER));
-    rules.is_some_and(|rules| schema::violation(rules, loader, "").is_none())
+    let rules = items(&crds).find_map(|crd| crd.pointer(&pointer));
+    rules.is_some_and(|rules| schema::violation(rules, value, "").is_none())
 }
 
 #[cfg(test)]

@@ -129,6 +129,7 @@ fn the_tutorial_leads_to_a_tested_plan(terminal: &Terminal, quick_install: &str)
     let mut page = Reader::of(terminal, &["docs/tutorial.md"]);
     page.take("cargo install");
     let installed = String::from_iter(quick_install.lines().map(|line| page.follow(line, &[])));
+    a_site_gets_its_own_registry_and_that_one_is_checked(terminal);
     the_loader_is_added_to_the_zone(terminal);
     page.follow(
         "--module-loader",
@@ -147,6 +148,28 @@ fn the_tutorial_leads_to_a_tested_plan(terminal: &Terminal, quick_install: &str)
     page.finish();
     terminal.does("kubectl -n dr-plans delete recoveryruns,recoveryplans --all");
     installed
+}
+
+fn a_site_gets_its_own_registry_and_that_one_is_checked(terminal: &Terminal) {
+    let install = |registry: &str| {
+        terminal.does(&format!(
+            "kubectl dr install site-recovery {ZONE} --site-registry west={registry} --dry-run 2>&1"
+        ))
+    };
+    says(
+        &install("registry.west.example/dr"),
+        &[
+            "updated (dry run)",
+            r#""imageRegistry":"registry.west.example/dr""#,
+        ],
+    );
+    let printed = install("image-registry.openshift-image-registry.svc:5000/dr");
+    says(&printed, &["--context west -n dr create rolebinding"]);
+    assert_eq!(
+        printed.matches("create rolebinding").count(),
+        1,
+        "{printed}"
+    );
 }
 
 /// The node loses its module only now. An installation fails if that node's agent is the only one that has reported.
