@@ -12,7 +12,7 @@ const NOTICE: i64 = farshore_common::credential::NOTICE.as_secs();
 
 pub fn judge(credential: &Credential, seen: &Observed) -> Finding {
     let Credential { site, source, .. } = credential;
-    let renew = fix(credential, &seen.place);
+    let renew = fix(credential, seen);
     let place = Place::new(site, None);
     let check = place.check("credential");
     let what = format!(
@@ -66,30 +66,29 @@ pub fn judge(credential: &Credential, seen: &Observed) -> Finding {
     check.finding(result, format!("{what} {lasts}"), renew)
 }
 
-fn fix(credential: &Credential, hub: &Place) -> String {
+fn fix(credential: &Credential, seen: &Observed) -> String {
     let Credential { site, scope, .. } = credential;
-    let verb = if credential.expires.is_absent() {
-        "create"
-    } else {
-        "rotate"
+    let hub = &seen.place;
+    let recreate = |words: String| {
+        let install = hub.command(&format!("install {words}"));
+        format!("Delete the Secret if it exists, and have it created again. Run: {install}")
     };
     // A new token does not repair a kubeconfig that is missing or malformed.
     let is_renewable = !credential.expires.is_absent()
         && !matches!(&credential.server, Some(Err(why)) if why.kind == CauseKind::Kubeconfig);
     let renew = format!("renew {} --site {site}", credential.component.name());
     match credential.component {
-        Component::SiteRecovery => format!(
-            "Run: tsrctl zone-credential {verb} --zone {scope} --cluster {site} --source-context {site}{}",
-            hub.context_flag
-        ),
         Component::Plans if is_renewable => {
             format!("Run: {}", hub.command(&format!("{renew} -n {scope}")))
         }
         _ if is_renewable => format!("Run: {}", hub.command(&renew)),
-        Component::Ramen => format!(
-            "Delete the Secret if it exists, and have it created again. Run: {}",
-            hub.command(&format!("install ramen --site {site}"))
-        ),
+        Component::SiteRecovery => {
+            let of_zone = (seen.credentials.iter())
+                .filter(|it| it.component == Component::SiteRecovery && it.scope == *scope);
+            let sites = String::from_iter(of_zone.map(|it| format!(" --site {}", it.site)));
+            recreate(format!("site-recovery --zone {scope}{sites}"))
+        }
+        Component::Ramen => recreate(format!("ramen --site {site}")),
         Component::Testudo => {
             "Store a new token: docs/install/testudo.md#4-give-the-hub-access".into()
         }

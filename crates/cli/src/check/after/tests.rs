@@ -87,7 +87,7 @@ fn a_credential_warns_before_it_expires_and_an_unreachable_site_is_unknown() {
                 Seen::Present(Some(seen.now + SignedDuration::from_hours(24 * days)))
         })
     };
-    let rotate = "Run: tsrctl zone-credential rotate --zone metro --cluster east --source-context east --context h";
+    let rotate = "Run: kubectl dr renew site-recovery --site east --context h";
     assert_eq!(in_days(29), ("credential", Warning, rotate.into()));
     assert_eq!(in_days(-1), ("credential", Failed, rotate.into()));
     let refused =
@@ -99,7 +99,7 @@ fn a_credential_warns_before_it_expires_and_an_unreachable_site_is_unknown() {
     assert!(
         after(|seen| seen.credentials[0].expires = Seen::Absent)
             .2
-            .contains("zone-credential create")
+            .contains("Run: kubectl dr install site-recovery --zone metro --site east")
     );
 }
 
