@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::{meta, object, spelling, words};
+use farshore_common::names::derived;
+use farshore_common::{LABEL_LIMIT, meta, object, spelling, words};
 use farshore_ramen_api::meta::annotations::SCHEDULING_DISABLED;
 use farshore_ramen_api::{DRPlacementControl, DRPolicy};
 use serde_json::{Value, json};
@@ -28,6 +29,11 @@ pub struct ProtectPlacement {
 }
 
 impl ProtectPlacement {
+    /// A DRPC's name is the value of labels, and a Placement's can be longer.
+    fn drpc_name(&self) -> String {
+        derived(&self.name, "", LABEL_LIMIT)
+    }
+
     fn placement(&self, cx: &Context) -> Result<Value, Blocker> {
         let (namespace, name) = (&self.namespace, &self.name);
         let path = format!(
@@ -81,7 +87,8 @@ impl ProtectPlacement {
 pub(in crate::propose) fn propose(cx: &Context, asked: &ProtectPlacement) -> Proposal {
     let (namespace, name) = (asked.namespace.as_str(), asked.name.as_str());
     let title = format!("Protect the application of Placement {namespace}/{name} with Ramen");
-    let mut proposal = Proposal::new(&id::<DRPlacementControl>(namespace, name), title);
+    let drpc = asked.drpc_name();
+    let mut proposal = Proposal::new(&id::<DRPlacementControl>(namespace, &drpc), title);
     let (placement, (policy, source)) = match (asked.placement(cx), asked.policy_and_source(cx)) {
         (Ok(placement), Ok(chosen)) => (placement, chosen),
         (Err(blocker), _) | (_, Err(blocker)) => return proposal.blocked(blocker),
@@ -103,7 +110,7 @@ pub(in crate::propose) fn propose(cx: &Context, asked: &ProtectPlacement) -> Pro
         "drPolicyRef": { "name": policy }, "placementRef": { "kind": "Placement", "name": name },
         "preferredCluster": source, "pvcSelector": { "matchLabels": asked.pvc_labels },
     });
-    let metadata = json!({ "namespace": namespace, "name": name });
+    let metadata = json!({ "namespace": namespace, "name": drpc });
     let write = Write::Create(manifest::<DRPlacementControl>(metadata, spec));
     if object::annotation(&placement, SCHEDULING_DISABLED) == "true" {
         match cx.answers.dry_run(&write) {
@@ -117,4 +124,24 @@ pub(in crate::propose) fn propose(cx: &Context, asked: &ProtectPlacement) -> Pro
     }
     proposal.writes.push(write);
     proposal
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_drpc_has_the_name_of_its_placement_or_a_shortened_one() {
+        let name_for = |name: &str| {
+            let asked = ProtectPlacement {
+                name: name.into(),
+                ..ProtectPlacement::default()
+            };
+            asked.drpc_name()
+        };
+        let longest = "p".repeat(LABEL_LIMIT);
+        assert_eq!(name_for(&longest), longest);
+        let [one, two] = ["1", "2"].map(|end| name_for(&format!("{longest}{end}")));
+        assert!(one.len() <= LABEL_LIMIT && one != two, "{one}");
+    }
 }
