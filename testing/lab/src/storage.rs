@@ -1,4 +1,4 @@
-//! The bytes behind the storage class `lab-block`: volumes of 4 KiB blocks, sparse, that outlive
+//! The bytes behind the lab's storage classes: volumes of 4 KiB blocks, sparse, that outlive
 //! pods, processes and nodes of the lab. A Filesystem volume holds files, and each file is a volume of its own.
 
 use std::any::Any;

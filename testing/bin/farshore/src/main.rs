@@ -17,6 +17,8 @@ use farshore_lab::platform::Platform;
 use farshore_lab::processes::Program;
 use farshore_lab::profile::Profile;
 use farshore_lab::servers::ServerKind;
+use farshore_lab::simulators::PROVISIONER;
+use farshore_lab::topology::CLASS;
 use farshore_lab::{bench, control, logs};
 use farshore_plan_lab::{self as plan, CombinedLab, Engines};
 use farshore_ramen_lab as ramen;
@@ -440,6 +442,9 @@ async fn up(
     let lab = start(&args, profile, engines, bare, &mut interrupts)
         .await?
         .lab;
+    add_easts_class(&lab)
+        .await
+        .inspect_err(|_| end(&args, &lab))?;
     if let Some(port) = console {
         let url = web_console::install(&lab, port)
             .await
@@ -482,6 +487,15 @@ async fn up(
     end(&args, &lab);
     print("stopped and cleaned up");
     Ok(ExitCode::SUCCESS)
+}
+
+/// Gives west east's class too, because the zone of the examples and a Cluster from the manual map no class.
+async fn add_easts_class(lab: &Lab) -> anyhow::Result<()> {
+    let class = serde_json::json!({
+        "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": { "name": CLASS },
+        "provisioner": PROVISIONER, "allowVolumeExpansion": true,
+    });
+    lab.apply("west", &class).await
 }
 
 /// Prints a line. A closed stdout is not an error.

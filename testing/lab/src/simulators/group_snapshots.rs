@@ -14,8 +14,9 @@ use serde_json::{Value, json};
 use super::crds::{definition, open, remove_status};
 use super::placement::bound_volume;
 use super::snapshots::{Node, size, throttle};
-use super::{CLASS, PROVISIONER, Requeue, Sim, SimError, drive, hash_of, present_is_fine};
+use super::{PROVISIONER, Requeue, Sim, SimError, drive, hash_of, present_is_fine};
 use crate::objects::{is_deleting, items, name_of, namespace_of, or_null, selects, text, uid_of};
+use crate::topology::CLASS;
 use crate::wait::eventually;
 
 const GROUP: &str = "VolumeGroupSnapshot";

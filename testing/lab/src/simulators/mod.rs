@@ -47,8 +47,6 @@ use crate::storage::Storage;
 pub use addresses::Addresses;
 pub use nodes::SCHEDULABLE;
 
-/// The lab's default storage class.
-const CLASS: &str = "lab-block";
 /// The provisioner of the lab's storage classes.
 pub const PROVISIONER: &str = "lab.farshore.io";
 /// Annotation by which the scheduler tells a claim the node of its first consumer.

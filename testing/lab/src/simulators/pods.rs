@@ -16,6 +16,7 @@ use super::requests::{Consumer, pod_requests};
 use super::workloads::{JOB_DURATION, JOB_EXIT_CODE};
 use super::{Requeue, Sim, SimError, absent_is_fine, access_modes, drive, watch};
 use crate::objects::{condition, items, name_of, resource, text};
+use crate::topology::pulled;
 
 type Pod = DynamicObject;
 
@@ -175,7 +176,7 @@ async fn run(sim: &Sim, pod: &Pod, node: &str) -> Requeue {
     if !sim.is_up(node) {
         return Ok(Some(RETRY));
     }
-    if !initialize(sim, pod, node).await? {
+    if !initialize(sim, pod, node).await? || !pull(sim, pod).await? {
         return Ok(Some(PROBE_PERIOD));
     }
     let number = node.rsplit('-').next().and_then(|n| n.parse().ok());
@@ -213,7 +214,9 @@ async fn run(sim: &Sim, pod: &Pod, node: &str) -> Requeue {
 async fn initialize(sim: &Sim, pod: &Pod, node: &str) -> Result<bool, SimError> {
     let all = &pod.data["spec"]["initContainers"];
     let mut images = items(all).map(|container| text(&container["image"]));
-    let Some(image) = images.find(|image| image.contains(MISSING_IMAGE)) else {
+    let is_missing =
+        |image: &&str| image.contains(MISSING_IMAGE) || pulled(&sim.cluster, image).is_none();
+    let Some(image) = images.find(is_missing) else {
         if let Some(init) = sim
             .processes
             .program_of(pod)
@@ -225,16 +228,30 @@ async fn initialize(sim: &Sim, pod: &Pod, node: &str) -> Result<bool, SimError> 
         return Ok(true);
     };
     if pod.data["status"]["initContainerStatuses"].is_null() {
-        let message = format!("Back-off pulling image {image:?}");
-        let waiting = json!({ "waiting": { "reason": "ImagePullBackOff", "message": message } });
         let later = json!({ "waiting": { "reason": "PodInitializing" } });
         let status = json!({
-            "initContainerStatuses": statuses(all, waiting, false, 0),
+            "initContainerStatuses": statuses(all, back_off(image), false, 0),
             "containerStatuses": container_statuses(pod, later, false, 0),
         });
         set_status(sim, pod, status).await?;
     }
     Ok(false)
+}
+
+/// Pulls the containers' images; false if one is in another site's registry.
+async fn pull(sim: &Sim, pod: &Pod) -> Result<bool, SimError> {
+    let mut images = items(&pod.data["spec"]["containers"]).map(|it| text(&it["image"]));
+    let Some(image) = images.find(|image| pulled(&sim.cluster, image).is_none()) else {
+        return Ok(true);
+    };
+    let waiting = container_statuses(pod, back_off(image), false, 0);
+    set_status(sim, pod, json!({ "containerStatuses": waiting })).await?;
+    Ok(false)
+}
+
+fn back_off(image: &str) -> Value {
+    let message = format!("Back-off pulling image {image:?}");
+    json!({ "waiting": { "reason": "ImagePullBackOff", "message": message } })
 }
 
 /// Whether the readiness probes of a pod succeed. Only that of a program of ours can fail.

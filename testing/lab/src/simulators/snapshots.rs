@@ -10,11 +10,12 @@ use serde_json::{Value, json};
 
 use super::crds::{definition, open, remove_status};
 use super::placement::bound_volume;
-use super::{CLASS, PROVISIONER, Requeue, Sim, SimError, drive, present_is_fine};
+use super::{PROVISIONER, Requeue, Sim, SimError, drive, present_is_fine};
 use crate::objects::{
     annotation, is_deleting, items, name_of, namespace_of, or_null, text, uid_of,
 };
 use crate::storage::{BLOCK_BYTES, Volume};
+use crate::topology::CLASS;
 use crate::wait::eventually;
 
 const SNAPSHOT: &str = "VolumeSnapshot";

@@ -15,12 +15,13 @@ use serde_json::{Value, json};
 use super::apps::claims::{self, Source};
 use super::pools::Pool;
 use super::{
-    CLASS, PROVISIONER, Requeue, SELECTED_NODE, Sim, SimError, access_modes, drive, hash_of,
+    PROVISIONER, Requeue, SELECTED_NODE, Sim, SimError, access_modes, drive, hash_of,
     present_is_fine, snapshots, watch,
 };
 use crate::bandwidth::Channel;
 use crate::objects::{is_deleting, name_of, namespace_of, or_null, resource, text, uid_of};
 use crate::storage::BLOCK_BYTES;
+use crate::topology::{CLASS, class_of};
 
 const PV: &str = "PersistentVolume";
 const PVC: &str = "PersistentVolumeClaim";
@@ -32,9 +33,16 @@ const COPY_CLASS: &str = "lab-copy";
 const RECHECK: Duration = Duration::from_secs(10);
 
 pub(super) async fn install(sim: &Sim) -> Result<(), SimError> {
+    // A recording may be of a release whose sites had the same default class.
+    let recorded = sim.objects("StorageClass", "").get(CLASS).await?;
+    let name = if recorded.is_null() {
+        class_of(&sim.cluster)
+    } else {
+        CLASS
+    };
     let class = json!({
         "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass",
-        "metadata": { "name": CLASS, "annotations": { "storageclass.kubernetes.io/is-default-class": "true" } },
+        "metadata": { "name": name, "annotations": { "storageclass.kubernetes.io/is-default-class": "true" } },
         "provisioner": PROVISIONER, "reclaimPolicy": "Delete", "volumeBindingMode": "Immediate",
         "allowVolumeExpansion": true,
     });
@@ -116,7 +124,7 @@ async fn bind(sim: Arc<Sim>, claim: Arc<DynamicObject>, known: Store<DynamicObje
         return grow(&sim, claim).await;
     }
     let (namespace, spec, volumes) = (namespace_of(claim), &claim["spec"], sim.objects(PV, ""));
-    let class = spec["storageClassName"].as_str().unwrap_or(CLASS);
+    let class = class_name(&sim, claim);
     let named = spec["volumeName"].as_str().map(String::from);
     let named = named.or_else(|| reserved_for(claim, &known));
     let source = match named.as_deref() {
@@ -195,9 +203,14 @@ fn reference(claim: &Value) -> Value {
     json!({ "apiVersion": "v1", "kind": PVC, "namespace": namespace_of(claim), "name": name_of(claim), "uid": uid_of(claim) })
 }
 
+fn class_name<'a>(sim: &Sim, claim: &'a Value) -> &'a str {
+    let named = claim["spec"]["storageClassName"].as_str();
+    named.unwrap_or(class_of(&sim.cluster))
+}
+
 /// The class of a claim, if it is one of the lab's provisioner.
 async fn own_class(sim: &Sim, claim: &Value) -> Result<Option<Value>, SimError> {
-    let class = match claim["spec"]["storageClassName"].as_str().unwrap_or(CLASS) {
+    let class = match class_name(sim, claim) {
         "" => return Ok(None),
         name => sim.objects("StorageClass", "").get(name).await?,
     };
@@ -319,7 +332,7 @@ async fn provision(
         "spec": {
             "capacity": { "storage": size }, "accessModes": spec["accessModes"],
             "volumeMode": spec["volumeMode"].as_str().unwrap_or("Filesystem"),
-            "storageClassName": spec["storageClassName"].as_str().unwrap_or(CLASS),
+            "storageClassName": class_name(sim, claim),
             "persistentVolumeReclaimPolicy": reclaim_policy,
             "csi": { "driver": PROVISIONER, "volumeHandle": name }, "claimRef": reference(claim),
         },

@@ -15,7 +15,6 @@ use crate::lab::SiteRecoveryLab;
 use crate::measure::{FailoverResult, measure};
 use crate::user::{User, Vm};
 
-const ZONE: &str = include_str!("../examples/site-recovery/1-zone.yaml");
 const VMS: &str = include_str!("../examples/site-recovery/2-vms.yaml");
 const PROTECTION: &str = include_str!("../examples/site-recovery/3-protection.yaml");
 const GROUP: &str = include_str!("../examples/site-recovery/4-group.yaml");
@@ -69,9 +68,7 @@ async fn steps(user: &User<'_>, timeline: &Timeline) -> Result<Vec<FailoverResul
     };
 
     timeline.heading("Create a zone of east and west");
-    user.create_credentials().await?;
-    lab.apply_all("hub", ZONE).await?;
-    user.zone_condition("Ready", "True").await?;
+    user.create_zone().await?;
 
     timeline.heading("Start two VMs on east; each writes numbered blocks");
     lab.apply_all("east", VMS).await?;

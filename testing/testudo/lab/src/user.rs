@@ -11,7 +11,8 @@ use farshore_chart::merged;
 use farshore_lab::lab::{Lab, LabOptions, namespace};
 use farshore_lab::objects::{Objects, items, name_of, text};
 use farshore_lab::simulators::PROVISIONER;
-use farshore_lab::simulators::apps::{Apps, Contents};
+use farshore_lab::simulators::apps::{Apps, Contents, WRITER};
+use farshore_lab::topology::mirrored;
 use farshore_velero_sim::Volume;
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
@@ -147,11 +148,21 @@ impl User {
             .map(drop)
     }
 
-    /// Creates an application's objects.
+    /// Creates an application's objects. Its Deployments and StatefulSets pull the writer from the site's own registry.
     pub async fn install(&self, cluster: &str, app: &App) -> Result<()> {
         self.apply(cluster, &namespace(&app.name)).await?;
         for mut manifest in app.manifests.iter().cloned() {
             manifest["metadata"]["namespace"] = json!(app.name);
+            if matches!(text(&manifest["kind"]), "Deployment" | "StatefulSet") {
+                let containers = manifest.pointer_mut("/spec/template/spec/containers");
+                let containers = containers
+                    .and_then(Value::as_array_mut)
+                    .into_iter()
+                    .flatten();
+                for container in containers.filter(|container| container["image"] == WRITER) {
+                    container["image"] = json!(mirrored(cluster, WRITER));
+                }
+            }
             self.apply(cluster, &manifest).await?;
         }
         Ok(())

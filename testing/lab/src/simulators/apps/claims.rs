@@ -44,8 +44,10 @@ pub(in crate::simulators) async fn source(sim: &Sim, claim: &Value) -> Result<So
     let class_name = text(&spec["storageClassName"]);
     let size = |resources: &Value| quantity::bytes(text(&resources["storage"]));
     let fits = |volume: &&Value| {
+        // Kubernetes binds a volume that is reserved for the claim whatever its class.
+        let is_reserved = volume["spec"]["claimRef"]["name"] == name_of(claim);
         is_free_for(volume, claim)
-            && text(&volume["spec"]["storageClassName"]) == class_name
+            && (is_reserved || text(&volume["spec"]["storageClassName"]) == class_name)
             && size(&volume["spec"]["capacity"]) >= size(&spec["resources"]["requests"])
     };
     if let Some(volume) = objects("PersistentVolume")

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::{Apps, Contents, Mount, Sandbox, Start, State, last_write, programs};
 use crate::objects::{Objects, items, name_of, namespace_of, text};
 use crate::simulators::{Sim, SimError, present_is_fine};
+use crate::topology::pulled;
 
 /// Between two looks at a pod that has not started.
 const RETRY: Duration = Duration::from_millis(500);
@@ -258,7 +259,9 @@ impl Starting<'_> {
     ) -> Result<Option<(&'static str, String)>, SimError> {
         const CONFIG: &str = "CreateContainerConfigError";
         let image = text(&container["image"]);
-        if self.apps.state().refused_images.contains(image) {
+        if pulled(&self.sim.cluster, image)
+            .is_none_or(|public| self.apps.state().refused_images.contains(public))
+        {
             return Ok(Some((
                 "ImagePullBackOff",
                 format!("Back-off pulling image {image:?}"),

@@ -219,7 +219,7 @@ impl Apps {
         self.state().starts.clone()
     }
 
-    /// Makes pulls of an image fail, or succeed again. Containers that run go on.
+    /// Makes pulls of an image fail, also from the site's registry, or succeed again. Containers that run go on.
     pub fn refuse_image(&self, image: &str, refused: bool) {
         include(&mut self.state().refused_images, image, refused);
     }

@@ -23,7 +23,7 @@ const LAUNCHER_START: Duration = Duration::from_secs(5);
 const SHUTDOWN: Duration = Duration::from_secs(2);
 
 impl User<'_> {
-    /// Creates a storage class. Its parameters are `roundUpTo`, `minimumSize`, `hiddenExtra` and `nodeLocal`.
+    /// Creates a storage class, and maps it to its own name. Its parameters are `roundUpTo`, `minimumSize`, `hiddenExtra` and `nodeLocal`.
     pub async fn create_class(&self, cluster: &str, name: &str, parameters: Value) -> Result<()> {
         let binding = if parameters["nodeLocal"] == "true" {
             "WaitForFirstConsumer"
@@ -34,7 +34,8 @@ impl User<'_> {
             "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": { "name": name }, "provisioner": PROVISIONER,
             "volumeBindingMode": binding, "allowVolumeExpansion": true, "parameters": parameters,
         });
-        self.lab.apply(cluster, &class).await
+        self.lab.apply(cluster, &class).await?;
+        self.map_classes().await
     }
 
     /// Serves the kinds of instance types and preferences on both sites.

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod disks;
+mod sites;
 mod virtctl;
 
 use std::time::Duration;
@@ -51,14 +52,14 @@ impl Vm {
         format!("{}/{}", self.namespace, self.name)
     }
 
-    /// Its claims and the VM itself, as a user would write them.
+    /// Its claims and the VM itself, as a user would write them. The claims get the default class of their site.
     pub fn manifests(&self) -> Vec<Value> {
         let mut all = vec![namespace(&self.namespace)];
         for (claim, mib) in &self.disks {
             all.push(json!({
                 "apiVersion": "v1", "kind": "PersistentVolumeClaim",
                 "metadata": { "name": claim, "namespace": self.namespace },
-                "spec": { "storageClassName": "lab-block", "accessModes": ["ReadWriteOnce"], "volumeMode": "Block",
+                "spec": { "accessModes": ["ReadWriteOnce"], "volumeMode": "Block",
                     "resources": { "requests": { "storage": format!("{mib}Mi") } } },
             }));
         }
@@ -173,11 +174,10 @@ impl<'a> User<'a> {
 
     /// The zone of both workload clusters.
     pub fn zone_manifest(&self) -> Value {
-        let cluster = |name: &str| json!({ "name": name, "kubeconfigSecretRef": { "name": format!("{name}-kubeconfig") } });
         json!({
             "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "ProtectionZone",
             "metadata": { "name": self.zone, "namespace": self.namespace() },
-            "spec": { "clusters": [cluster("east"), cluster("west")] },
+            "spec": sites::zone_spec(),
         })
     }
 

@@ -9,6 +9,7 @@ use farshore_lab::objects::{Objects, condition, items, name_of, namespace_of, te
 use farshore_lab::processes::account_token;
 use farshore_lab::simulators::apps::{Apps, POD_SECURITY};
 use farshore_lab::simulators::{Sim, quotas};
+use farshore_lab::topology::{class_of, mirrored, registry_of};
 use farshore_velero_sim::{self as velero, Now, Velero};
 use futures::StreamExt;
 use serde_json::{Value, json};
@@ -216,9 +217,13 @@ async fn cluster(lab: &Lab, name: &str, velero_namespace: &str) -> Result<[Value
         lab.wire.kubeconfig(&[(name, &token)])?,
         format!("{name}-kubeconfig"),
     );
+    let site = json!({
+        "storageClasses": { "default": class_of(name) }, "registries": { "own": registry_of(name) },
+        "helperImage": mirrored(name, "docker.io/library/busybox:1.36"),
+    });
     let mut cluster = json!({
         "apiVersion": "testudo.softcdata.com/v1", "kind": "Cluster", "metadata": { "name": name },
-        "spec": { "kubeConfigSecretRef": { "name": reference } },
+        "spec": { "kubeConfigSecretRef": { "name": reference }, "site": site },
     });
     if velero_namespace != velero::NAMESPACE {
         cluster["spec"]["veleroNamespace"] = json!(velero_namespace);

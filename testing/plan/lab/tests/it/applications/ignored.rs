@@ -38,6 +38,8 @@ pub const IGNORED: &[Ignored] = &[
     // Each site has its own volumes. The data in them is compared.
     Storage(&["persistentvolumes", "volumeattachments.storage.k8s.io", "*snapshot.storage.k8s.io"]),
     Fields("PersistentVolumeClaim", &["/spec/volumeName"]),
+    // The sites' default classes have different names.
+    Fields("PersistentVolumeClaim", &["/spec/storageClassName"]),
     Keys(&["pv.kubernetes.io/*", "volume.kubernetes.io/*"]),
     // Each cluster assigns these.
     Fields("Service", &["/spec/clusterIP", "/spec/clusterIPs", "/spec/healthCheckNodePort", "/spec/ports/*/nodePort"]),

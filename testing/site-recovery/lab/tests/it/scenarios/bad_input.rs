@@ -143,7 +143,7 @@ async fn a_storage_class_without_counterpart_is_named() {
     let lab = with_zone(lab_of(false).await).await;
     let policies: Api<farshore_site_recovery_api::DRBDReplicationPolicy> = user(&lab).api();
     let map = Patch::Merge(
-        json!({ "spec": { "storageClassMappings": [{ "source": "other", "target": "lab-block" }] } }),
+        json!({ "spec": { "storageClassMappings": [{ "source": "other", "target": "west-block" }] } }),
     );
     policies
         .patch("metro-default", &PatchParams::default(), &map)
@@ -164,7 +164,7 @@ async fn a_storage_class_without_counterpart_is_named() {
         "the VM is not disturbed"
     );
     let map = Patch::Merge(
-        json!({ "spec": { "storageClassMappings": [{ "source": "lab-block", "target": "lab-block" }] } }),
+        json!({ "spec": { "storageClassMappings": [{ "source": "lab-block", "target": "west-block" }] } }),
     );
     policies
         .patch("metro-default", &PatchParams::default(), &map)

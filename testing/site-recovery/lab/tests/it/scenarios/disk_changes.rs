@@ -84,7 +84,7 @@ async fn an_image_and_a_cd_rom_are_added_after_a_failover_and_removed_after_the_
     for name in ["image", "iso"] {
         let claim = json!({
             "apiVersion": "v1", "kind": PVC, "metadata": {"name": name, "namespace": "shop"},
-            "spec": {"storageClassName": "lab-block", "accessModes": ["ReadWriteOnce"], "volumeMode": "Filesystem",
+            "spec": {"storageClassName": "west-block", "accessModes": ["ReadWriteOnce"], "volumeMode": "Filesystem",
                 "resources": {"requests": {"storage": "32Mi"}}},
         });
         user(&lab).apply("west", &claim).await.unwrap();

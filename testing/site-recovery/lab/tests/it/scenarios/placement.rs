@@ -684,7 +684,7 @@ async fn a_static_volume_becomes_a_replica_only_with_consent() {
         .unwrap();
     let settings = json!({"spec": {
         "storageClassMappings": [{"source": "lab-block", "target": "static"}],
-        "metadataStorageClasses": {"west": "lab-block"},
+        "metadataStorageClasses": {"west": "west-block"},
     }});
     let policies = user(&lab).hub("DRBDReplicationPolicy");
     let policy = policies.list("").await.unwrap().remove(0);

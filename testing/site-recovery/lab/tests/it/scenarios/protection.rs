@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use farshore_lab::objects::{items, text};
+use farshore_lab::topology::{SITES, class_of, registry_of};
 use farshore_lab::wait::eventually;
 use farshore_site_recovery_api::drbd_volume::DRBDVolumePhase;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
@@ -526,4 +528,36 @@ async fn a_zone_calls_its_clusters_as_it_likes() {
     let request = user.protection_manifest(&vm, "site-a", "Online");
     user.apply("hub", &request).await.unwrap();
     user.protected(&vm).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_site_has_its_own_class_and_images_whichever_is_the_source() -> anyhow::Result<()> {
+    let lab = lab_with_zone().await;
+    for site in SITES {
+        let vm = Vm::new("shop", site, 1, 8);
+        user(&lab).protect(site, &[vm], "Online").await?;
+    }
+    for site in SITES {
+        let claims = lab.objects(site, "PersistentVolumeClaim", "shop");
+        let claims = claims.list("").await?;
+        let classes = claims
+            .iter()
+            .map(|it| text(&it["spec"]["storageClassName"]));
+        assert_eq!(
+            BTreeSet::from_iter(classes),
+            BTreeSet::from([class_of(site)])
+        );
+
+        let pods = lab.objects(site, "Pod", "").list("").await?;
+        let containers = pods
+            .iter()
+            .flat_map(|pod| items(&pod["spec"]["containers"]));
+        let registries = containers.filter_map(|it| text(&it["image"]).split('/').next());
+        let own = registry_of(site);
+        assert_eq!(
+            BTreeSet::from_iter(registries),
+            BTreeSet::from([own.as_str()])
+        );
+    }
+    Ok(())
 }

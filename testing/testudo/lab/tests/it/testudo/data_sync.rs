@@ -144,7 +144,7 @@ async fn data_arrives_through_a_pod_that_could_not_run_on_the_standby() {
         .site("west")
         .velero
         .switch(|s| s.inject_init_container = Some("istio-init".into()));
-    let mut class = list(&user, "west", "StorageClass", "").await.remove(0);
+    let mut class = list(&user, "east", "StorageClass", "").await.remove(0);
     let mapping = json!({"sourceClass": name_of(&class), "targetClass": "cheap"});
     let hook = json!({"name": "check", "labelSelector": {"matchLabels": {"app": "db"}}, "postHooks": [{"exec": {"command": ["true"]}}]});
     user.deploy("east", &app).await.unwrap();

@@ -192,7 +192,7 @@ async fn a_claim_that_the_target_cannot_provision_is_named_and_a_static_volume_m
 -> Result<()> {
     let user = impatient().await?;
     user.objects("west", "StorageClass", "")
-        .delete("lab-block")
+        .delete("west-block")
         .await?;
     user.deploy("east", &small()).await?;
     user.create_instance("shop", json!({})).await?;
@@ -200,23 +200,17 @@ async fn a_claim_that_the_target_cannot_provision_is_named_and_a_static_volume_m
     says(
         &status,
         "TargetPVCNotReady",
-        "west has no StorageClass lab-block for PVC shop/data-db-0",
+        "west has no StorageClass west-block for PVC shop/data-db-0",
     );
     let claims = user.objects("west", "PersistentVolumeClaim", "shop");
     assert!(claims.list("").await?.is_empty());
 
     // Neither class has a provisioner. So the PVC stays Pending, and follows the mapping when that changes.
-    user.change(
-        "Cluster",
-        "east",
-        json!({"site": {"storageClasses": {"fast": "lab-block"}}}),
-    )
-    .await?;
     for class in ["other", "lab-block"] {
         user.change(
             "Cluster",
             "west",
-            json!({"site": {"storageClasses": {"fast": class}}}),
+            json!({"site": {"storageClasses": {"default": class}}}),
         )
         .await?;
         user.until("Cluster", "west", |s| {

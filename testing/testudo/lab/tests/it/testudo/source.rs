@@ -3,12 +3,14 @@
 
 use farshore_lab::objects::{items, name_of, namespace_of, text};
 use farshore_lab::simulators::apps::Contents;
+use farshore_lab::topology::mirrored;
 use serde_json::{Value, json};
 
 use super::data_sync::{DATA, has, says};
 use super::record::*;
 
 const APP_BACKUP: &str = "ds-dr-ds-shop";
+const BUSYBOX: &str = "docker.io/library/busybox:1.36";
 const CLAIM: &str = "PersistentVolumeClaim";
 const DATA_KINDS: [&str; 3] = ["pods", "persistentvolumeclaims", "persistentvolumes"];
 
@@ -338,8 +340,9 @@ fn a_manual_sync_applies_the_changed_rules_for_data_sync_and_no_others() {
 
 #[test]
 fn without_a_policy_the_first_restore_has_a_rule_appended_that_removes_volume_name() {
+    // It follows the sites' class mapping and the trafficless rule.
     assert_eq!(
-        rules(Initial)[1],
+        rules(Initial)[2],
         json!({
             "conditions": {"groupResource": "persistentvolumeclaims", "namespaces": ["shop"]},
             "patches": [{"operation": "remove", "path": "/spec/volumeName"}],
@@ -400,13 +403,14 @@ fn the_standby_has_workloads_at_zero_replicas_and_no_business_pod() {
 
 #[test]
 fn each_restore_has_the_trafficless_rule_of_four_patches() {
-    let rule = json!({"conditions": {"groupResource": "pods"}, "patches": [
-        {"operation": "add", "path": "/metadata/labels", "value": r#"{"trafficless":"true"}"#},
-        {"operation": "add", "path": "/metadata/ownerReferences", "value": "[]"},
-        {"operation": "replace", "path": "/spec/containers/0/image", "value": "docker.io/library/busybox:1.36"},
-        {"operation": "add", "path": "/spec/containers/0/command", "value": r#"["sleep","3600"]"#},
-    ]});
     for chapter in [Initial, Manual, Policy, Reprotect] {
+        let image = mirrored(text(&last_run(chapter)["targetCluster"]), BUSYBOX);
+        let rule = json!({"conditions": {"groupResource": "pods"}, "patches": [
+            {"operation": "add", "path": "/metadata/labels", "value": r#"{"trafficless":"true"}"#},
+            {"operation": "add", "path": "/metadata/ownerReferences", "value": "[]"},
+            {"operation": "replace", "path": "/spec/containers/0/image", "value": image},
+            {"operation": "add", "path": "/spec/containers/0/command", "value": r#"["sleep","3600"]"#},
+        ]});
         assert!(items(rules(chapter)).any(|own| *own == rule), "{chapter:?}");
     }
 }
@@ -441,7 +445,7 @@ fn no_controller_adopts_or_deletes_the_temporary_pod() {
 fn the_temporary_pod_sleeps_in_busybox_in_place_of_the_application() {
     has(
         &temporary_pod()["spec"]["containers"][0],
-        json!({"image": "docker.io/library/busybox:1.36", "command": ["sleep", "3600"]}),
+        json!({"image": mirrored("west", BUSYBOX), "command": ["sleep", "3600"]}),
     );
     assert!(!temporary_pod()["spec"].to_string().contains("lab-writer"));
 }

@@ -4,7 +4,7 @@ use anyhow::Result;
 use farshore_chart::merged;
 use farshore_lab::lab::namespace;
 use farshore_lab::objects::{condition, name_of, text};
-use farshore_lab::topology::{SITES, peer_of};
+use farshore_lab::topology::{SITES, class_of, peer_of};
 use farshore_plan_lab::CombinedLab;
 use farshore_ramen_lab::{App, DRPC, PV, PVC, classes};
 use serde_json::{Value, json};
@@ -31,7 +31,7 @@ impl Engine for Ramen {
     async fn start() -> Result<Self> {
         let lab = super::start(crate::RAMEN).await?;
         for site in SITES {
-            for (class, is_default) in [("lab-block", "false"), (classes::VOLUME, "true")] {
+            for (class, is_default) in [(class_of(site), "false"), (classes::VOLUME, "true")] {
                 let annotations =
                     json!({ "storageclass.kubernetes.io/is-default-class": is_default });
                 let patch = json!({ "metadata": { "annotations": annotations } });

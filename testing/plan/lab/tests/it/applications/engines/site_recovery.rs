@@ -55,6 +55,7 @@ impl Engine for SiteRecovery {
 
     async fn protect(&self, app: &Application) -> Result<()> {
         let user = self.0.site_recovery_user()?;
+        user.map_classes().await?;
         for vm in machines(app) {
             let request = user.protection_manifest(&vm, "east", "Online");
             user.apply("hub", &request).await?;

@@ -292,7 +292,7 @@ async fn group_snapshots_are_restored_and_skipping_the_undo_point_frees_the_repl
         .unwrap();
     let declared = json!({"metadata": {"annotations": {INDEPENDENT_SNAPSHOTS: "true"}}});
     let classes = lab.objects("west", "StorageClass", "");
-    classes.patch("lab-block", declared).await.unwrap();
+    classes.patch("west-block", declared).await.unwrap();
     let shop = Shop::damaged_in(lab).await;
     let groups = shop.lab.objects("west", "VolumeGroupSnapshot", "shop");
     assert_eq!(groups.list("").await.unwrap().len(), 1);
