@@ -25,6 +25,10 @@ pub(super) fn describe(rebuilt: &Rebuilt, host: Option<usize>, plan: &mut Rebuil
         .chain(groups.iter().map(|it| &it.manifest));
     plan.manifests = all.cloned().collect();
     images(&rebuilt.controller, &mut plan.images);
+    images(&rebuilt.zone["spec"], &mut plan.images);
+    let clusters = items(&rebuilt.zone["spec"]["clusters"]);
+    let registries = clusters.filter_map(|cluster| cluster["imageRegistry"].as_str());
+    plan.images.extend(registries.map(|it| format!("{it}/*")));
 
     plan.stops = rebuilt.stops;
     plan.warnings.extend(rebuilt.warnings.clone());
@@ -111,7 +115,7 @@ fn finish_restore(
     (text, Some(Command::Kubectl(command)))
 }
 
-/// The images that the values set for the manager and the sites, in place of those from the controller's registry.
+/// The images that the controller's values or a zone's spec name, beside those from the controller's registry.
 fn images(values: &Value, all: &mut Vec<String>) {
     for (key, value) in values.as_object().into_iter().flatten() {
         match value.as_str() {

@@ -206,7 +206,14 @@ fn await_operator(sites: &[Found], home: &str) -> Step {
 fn describe(copied: &Copied, plan: &mut Rebuild) {
     let instances = &copied.instances;
     let clusters = copied.objects.iter().filter(|it| it.kind == CLUSTER);
-    plan.clusters = clusters.map(|it| it.address().name).collect();
+    for cluster in clusters {
+        plan.clusters.insert(cluster.address().name);
+        let spec = &cluster.manifest["spec"];
+        let helper = spec["site"]["helperImage"].as_str();
+        plan.images.extend(helper.map(String::from));
+        let registry = spec["veleroInstall"]["imageRegistry"].as_str();
+        plan.images.extend(registry.map(|it| format!("{it}/*")));
+    }
     plan.found = words::count(instances.len(), "instance");
     let own = instances
         .iter()

@@ -279,6 +279,29 @@ fn only_listed_kinds_in_their_namespaces_are_created() {
 }
 
 #[test]
+fn the_images_that_only_one_site_runs_are_shown() {
+    let mut world = world("ready");
+    world.change_testudos("west", INDEX, |it| {
+        let spec = &mut it["objects"][0]["spec"];
+        spec["site"]["helperImage"] = "east.example/busybox".into();
+        spec["veleroInstall"]["imageRegistry"] = "east.example/velero".into();
+    });
+    let images = world.plan(TESTUDO, &["west"]).images;
+    has(&images, "east.example/busybox");
+    has(&images, "east.example/velero/*");
+
+    let claimed = world.get("west", "Namespace", "trilio-site-recovery-system");
+    let stored = &mut claimed["metadata"]["annotations"][HUB_COPY];
+    let mut copy: Value = serde_json::from_str(text(stored)).unwrap();
+    copy["spec"]["clusters"][0]["imageRegistry"] = "east.example/dr".into();
+    copy["spec"]["moduleLoader"]["east"]["image"] = "east.example/loader".into();
+    *stored = copy.to_string().into();
+    let images = world.plan(ZONE, &["west"]).images;
+    has(&images, "east.example/loader");
+    has(&images, "east.example/dr/*");
+}
+
+#[test]
 fn a_pull_secret_is_copied_from_a_site_or_named() {
     let mut world = world("ready");
     let wanted = json!([{ "name": "registry-login" }]);
