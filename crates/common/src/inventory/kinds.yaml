@@ -67,6 +67,8 @@
     - "*.storagemigration.k8s.io"
     - images.image.openshift.io
     - apirequestcounts.apiserver.openshift.io
+    - rangeallocations.security.openshift.io
+    - rangeallocations.security.internal.openshift.io
     - "*.config.openshift.io"
     - "*.machineconfiguration.openshift.io"
     - "*.oauth.openshift.io"
@@ -168,6 +170,7 @@
     - poddisruptionbudgets.policy
     - roles.rbac.authorization.k8s.io
     - clusterroles.rbac.authorization.k8s.io
+    - securitycontextconstraints.security.openshift.io
     - certificates.cert-manager.io
     - externalsecrets.external-secrets.io
     - "*.monitoring.coreos.com"
@@ -179,6 +182,7 @@
     - secrets
     - serviceaccounts
     - network-attachment-definitions.k8s.cni.cncf.io
+    - imagestreams.image.openshift.io
     # Only an ingress controller's own counts here, which its release has installed for others.
     - ingressclasses.networking.k8s.io
     - gatewayclasses.gateway.networking.k8s.io
@@ -192,6 +196,20 @@
   generated: [kube-root-ca.crt, openshift-service-ca.crt, istio-ca-root-cert, istio-ca-crl]
 - resources: [serviceaccounts]
   generated: [default, builder, deployer]
+- resources: [securitycontextconstraints.security.openshift.io]
+  generated:
+    - anyuid
+    - hostaccess
+    - hostmount-anyuid
+    - hostmount-anyuid-v2
+    - hostnetwork
+    - hostnetwork-v2
+    - nonroot
+    - nonroot-v2
+    - privileged
+    - restricted
+    - restricted-v2
+    - restricted-v3
 - resources: [secrets]
   generated: ["*-dockercfg-*"]
 - resources: [services]

@@ -53,6 +53,9 @@ impl Links {
     fn visit(&mut self, home: &str, key: &str, value: &Value) {
         match value {
             Value::Array(all) => all.iter().for_each(|item| self.visit(home, key, item)),
+            Value::String(subject) if key == "users" || key == "groups" => {
+                self.add_subject(subject);
+            }
             Value::String(name) if key.ends_with("Name") || key.ends_with("Secret") => {
                 if let Some(kind) = kind_in(key) {
                     self.add(kind, home, name);
@@ -71,6 +74,12 @@ impl Links {
                 if key == "destination" {
                     let service = text(&value["host"]).split('.').next();
                     self.add("Service", home, service.unwrap_or_default());
+                }
+                // A role's rule lets pods use these.
+                if items(&value["resources"]).any(|it| it == "securitycontextconstraints") {
+                    for name in items(&value["resourceNames"]) {
+                        self.add("SecurityContextConstraints", home, text(name));
+                    }
                 }
                 for (key, value) in fields {
                     self.visit(home, key, value);

@@ -7,10 +7,16 @@ use serde_json::{Value, json};
 use super::*;
 use crate::object::text;
 
+const SCC: &str = "SecurityContextConstraints";
+
+fn is_namespaced(kind: &str) -> bool {
+    !kind.starts_with("Cluster") && kind != SCC
+}
+
 fn object(api_version: &str, kind: &str, name: &str, mut rest: Value) -> Value {
     (rest["apiVersion"], rest["kind"]) = (json!(api_version), json!(kind));
     rest["metadata"]["name"] = json!(name);
-    if !kind.starts_with("Cluster") {
+    if is_namespaced(kind) {
         rest["metadata"]["namespace"] = json!("shop");
     }
     rest
@@ -22,8 +28,11 @@ fn resource(object: &Value) -> Resource {
     Resource {
         api_version: text(&object["apiVersion"]).into(),
         kind: kind.into(),
-        plural: plural.replace("sss", "sses").replace("cys", "cies"),
-        is_namespaced: !kind.starts_with("Cluster"),
+        plural: plural
+            .replace("sss", "sses")
+            .replace("cys", "cies")
+            .replace("tss", "ts"),
+        is_namespaced: is_namespaced(kind),
     }
 }
 
@@ -184,6 +193,36 @@ fn a_whole_namespace_has_all_but_what_is_derived_or_the_clusters_own() {
             "ClusterRoleBinding/other",
             "ClusterRole/unrelated"
         ]
+    );
+}
+
+#[test]
+fn an_application_has_the_custom_sccs_that_its_accounts_may_use() {
+    let scc = |name: &str, rest: Value| object("security.openshift.io/v1", SCC, name, rest);
+    let rule = json!({"resources": ["securitycontextconstraints"], "resourceNames": ["by-role", "anyuid"], "verbs": ["use"]});
+    let role = json!({"rules": [rule]});
+    let all = inventory(&[
+        object("rbac.authorization.k8s.io/v1", "Role", "web", role),
+        scc("anyuid", json!({})),
+        scc("by-role", json!({})),
+        scc(
+            "by-user",
+            json!({"users": ["system:serviceaccount:shop:web"]}),
+        ),
+        scc(
+            "by-group",
+            json!({"groups": ["system:serviceaccounts:shop"]}),
+        ),
+        scc(
+            "other",
+            json!({"users": ["system:serviceaccount:bank:web"]}),
+        ),
+    ]);
+    let members = all.entries(all.all_members());
+    let sccs = members.iter().filter(|it| it.kind == SCC);
+    assert_eq!(
+        Vec::from_iter(sccs.map(|it| it.name.as_str())),
+        ["by-group", "by-role", "by-user"]
     );
 }
 
