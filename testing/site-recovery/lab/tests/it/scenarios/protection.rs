@@ -539,14 +539,10 @@ async fn each_site_has_its_own_class_and_images_whichever_is_the_source() -> any
     }
     for site in SITES {
         let claims = lab.objects(site, "PersistentVolumeClaim", "shop");
-        let claims = claims.list("").await?;
-        let classes = claims
-            .iter()
-            .map(|it| text(&it["spec"]["storageClassName"]));
-        assert_eq!(
-            BTreeSet::from_iter(classes),
-            BTreeSet::from([class_of(site)])
-        );
+        for disk in ["east-0", "west-0"] {
+            let claim = claims.get(disk).await?;
+            assert_eq!(claim["spec"]["storageClassName"], class_of(site), "{disk}");
+        }
 
         let pods = lab.objects(site, "Pod", "").list("").await?;
         let containers = pods
