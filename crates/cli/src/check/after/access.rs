@@ -86,7 +86,11 @@ fn fix(credential: &Credential, seen: &Observed) -> String {
             let of_zone = (seen.credentials.iter())
                 .filter(|it| it.component == Component::SiteRecovery && it.scope == *scope);
             let sites = String::from_iter(of_zone.map(|it| format!(" --site {}", it.site)));
-            recreate(format!("site-recovery --zone {scope}{sites}"))
+            let install = recreate(format!("site-recovery --zone {scope}{sites}"));
+            // `install` refuses a controller that has no Helm release.
+            format!(
+                "If OLM or manifests installed the controller, follow docs/operations/zone-credentials.md. {install}"
+            )
         }
         Component::Ramen => recreate(format!("ramen --site {site}")),
         Component::Testudo => {
