@@ -40,7 +40,7 @@ const ZONE_PAUSE: Duration = Duration::from_secs(5);
 const NODE_VALID: Duration = Duration::from_secs(2);
 
 /// How long the zone counts as failing over after a round of a failover. The next round comes sooner.
-const ROUND_VALID: Duration = Duration::from_secs(15);
+pub(crate) const ROUND_VALID: Duration = Duration::from_secs(15);
 /// How long the members of a large group are not looked at while they stop. A stop that takes longer waits for its guests.
 const LARGE_STOP: Duration = Duration::from_secs(30);
 

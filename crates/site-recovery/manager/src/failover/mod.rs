@@ -7,6 +7,7 @@
 mod act;
 mod evidence;
 pub(crate) mod forecast;
+mod members;
 mod observe;
 mod survey;
 
@@ -14,10 +15,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use farshore_common::{Seen, conditions, meta};
+use farshore_common::{Seen, meta};
 use farshore_runtime::frame::{Controller, Evidence, Frame, Pace, lock};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
-use farshore_site_recovery_api::conditions::failover::TARGET_RUNNING;
 use farshore_site_recovery_api::failover_request::FailoverState::{
     PromotingTarget, RemovingTaints, RollingBack, RunningPreHooks, StartingOnTarget,
     StoppingOnSource, Validating,
@@ -32,6 +32,7 @@ use farshore_site_recovery_core::failover::{
 };
 use farshore_site_recovery_core::group::hub::lock_holder;
 use kube::ResourceExt;
+use members::Members;
 use observe::{Purpose, ZoneFailovers};
 use survey::Survey;
 use tokio::time::{Instant, timeout};
@@ -39,8 +40,6 @@ use tokio::time::{Instant, timeout};
 use crate::hub::Hub;
 use crate::reads;
 
-/// With more members than are reconciled at a time, the reports of their role changes would delay the starts of the others.
-const LARGE_GROUP: usize = 16;
 /// Pause after another writer was first.
 const AFTER_CONFLICT: Duration = Duration::from_millis(200);
 /// How long the plan of an unplanned failover waits for a cluster: a site is probably lost, and a user is waiting.
@@ -197,6 +196,9 @@ async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue,
     hub.rests_on(evidence::of(&seen, &before, &decision)).await;
     if is_stalled || is_news {
         survey.informed = Some(Instant::now());
+        if is_news {
+            survey.progressed = survey.informed;
+        }
         keep(&survey);
     }
     let mut room = None;
@@ -212,27 +214,8 @@ async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue,
             decision = decide(&seen, hub.now());
         }
     }
-    // A restore takes its members out of sync, which they must report at once.
-    if seen.request.point().is_none() {
-        let members = || seen.members.iter().map(|member| member.name_any());
-        if let Some(StoppingOnSource | PromotingTarget | StartingOnTarget) = decision.status.state {
-            hub.note_failover(members());
-        }
-        let is_large = seen.members.len() > LARGE_GROUP;
-        let stops = Some(StoppingOnSource);
-        if is_large
-            && !unplanned::is(&seen)
-            && decision.status.state == stops
-            && before.state != stops
-        {
-            hub.note_large_stop(members());
-        }
-        let is_starting = matches!(
-            decision.status.state,
-            Some(PromotingTarget | StartingOnTarget)
-        ) && !conditions::is_true(&decision.status.conditions, TARGET_RUNNING);
-        hub.note_large_start(members(), is_starting && is_large);
-    }
+    let members = Members::of(&seen, &decision.status, survey.progressed);
+    members.note_begin(hub, before.state);
     let requests = hub.objects::<FailoverRequest>();
     let requests = match decision.notes.is_empty() && before.state != Some(Validating) {
         true => requests.progress(&["message", "vmStatuses"]),
@@ -260,7 +243,11 @@ async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue,
     for side in [&mut seen.source, &mut seen.target] {
         *side = Side::unknown(&side.cluster, "it is no longer needed");
     }
-    let acted = act::act(hub, &seen, &metadata, &decision.steps).await;
+    let acted = tokio::select! {
+        biased;
+        acted = act::act(hub, &seen, &metadata, &decision.steps) => acted,
+        never = members.keep_noted(hub) => match never {},
+    };
     hub.record_steps(&acted);
     match acted {
         Ok(()) => Ok(decision.requeue.into()),

@@ -31,6 +31,8 @@ pub(super) struct Survey {
     pub refusals: Vec<(Vec<VmRef>, Cause)>,
     /// When a round last had news, or looked for some live.
     pub informed: Option<Instant>,
+    /// When a round last had news.
+    pub progressed: Option<Instant>,
     guests_read: Option<Instant>,
     probed: Option<Instant>,
     has_waited: bool,

@@ -107,9 +107,6 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
     if let Some(rest) = cx.hub.wait_for_role_change(name, !is_settled(&request)) {
         return Ok(Requeue::After(rest));
     }
-    if let Some(requeue) = role_change::run(&cx.hub, &request).await? {
-        return Ok(requeue);
-    }
     let hub = &match is_down(&request)
         || protection::is_changing_roles(&request) && is_forced(&request)
     {
@@ -118,6 +115,9 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
             .with(|frame| frame.needing_only(&request.spec.source_cluster)),
         false => cx.hub.clone(),
     };
+    if let Some(requeue) = role_change::run(hub, &request).await? {
+        return Ok(requeue);
+    }
     let migration = Box::pin(defaults::of_request(hub, &request)).await?;
     if migration == Migration::Written {
         return Ok(Some(protection::MOVING).into());

@@ -1,15 +1,25 @@
 //! Runs the short path of a role change, which reads the two DRBDResources and nothing else of the VM.
 
-use farshore_common::meta;
-use farshore_runtime::frame::Evidence;
+use std::sync::Arc;
+
+use farshore_common::{Seen, meta};
+use farshore_runtime::frame::{Evidence, Index};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::{ProtectionRequest, names};
+use farshore_site_recovery_core::kinds::DRBD_RESOURCE;
 use farshore_site_recovery_core::protection::Side;
 use farshore_site_recovery_core::protection::pair::role_change::{Next, RoleChange};
 
 use super::evidence::RESOURCES;
 use crate::hub::{Hub, named};
-use crate::resources::whole;
+use crate::resources::Listed;
+
+/// What the change waits for. The orders in the spec are this reconciler's own.
+const ANSWERS: &[&str] = &[
+    "/status",
+    "/metadata/annotations",
+    "/metadata/deletionTimestamp",
+];
 
 /// None if the request needs a whole reconcile.
 pub async fn run(
@@ -25,21 +35,21 @@ pub async fn run(
     let clusters = hub.clusters(hub.read_zone().await?.as_ref()).await;
     let name = names::drbd_resource(hub.namespace_uid().await?, &request.vm());
     let on = |cluster: &str| {
-        let all = whole(named(&clusters, cluster)?, &request.spec.vm_namespace);
-        Ok::<_, ReconcileError>(all.evidence(RESOURCES))
+        let all =
+            named(&clusters, cluster)?.view::<Listed>(DRBD_RESOURCE, &request.spec.vm_namespace);
+        Ok::<_, ReconcileError>(all.evidence(RESOURCES).wake_on(ANSWERS))
     };
-    // A cluster that does not answer would be waited for twice.
-    let is_cached = |cluster| on(cluster).is_ok_and(|all| all.unwatched().is_cached());
-    if !is_cached(change.source) || !is_cached(change.target) {
+    // A cluster that does not answer would be waited for twice. Its return wakes the request.
+    let is_cached = |cluster| on(cluster).is_ok_and(|all| all.by(Index::NAME, [&name]).is_cached());
+    if !is_cached(change.source) || is_cached(change.target) == change.is_forced {
         return Ok(None);
     }
-    let (source, target) = (on(change.source)?, on(change.target)?);
-    let side = |resource| Side {
-        resource,
-        ..Side::unread()
+    let source = side(on(change.source)?.look(&name).await);
+    let target = match change.is_forced {
+        true => Side::unread(),
+        false => side(on(change.target)?.look(&name).await),
     };
-    let (source, target) = (source.look(&name).await, target.look(&name).await);
-    match change.next(&side(source), &side(target)) {
+    match change.next(&source, &target) {
         None => return Ok(None),
         Some(Next::Wait) => {}
         Some(Next::Patch(cluster, patch)) => {
@@ -51,4 +61,11 @@ pub async fn run(
         }
     }
     Ok(Some(Requeue::After(change.grace)))
+}
+
+fn side(resource: Seen<Listed>) -> Side {
+    Side {
+        resource: resource.map_into(|it| Arc::unwrap_or_clone(it.resource)),
+        ..Side::unread()
+    }
 }

@@ -1,4 +1,4 @@
-//! The short path of a planned role change. From the new epoch to the promotion only the two DRBDResources matter, and the
+//! The short path of a role change. From the new epoch to the promotion only the two DRBDResources matter, and the
 //! status says the same. Whatever is not routine, or takes long, is left to [`crate::protection::decide`].
 
 use std::time::Duration;
@@ -20,9 +20,6 @@ use crate::protection::{Side, roles};
 /// status: one before any role is touched, one after.
 pub(crate) const GRACE: SignedDuration = SignedDuration::from_secs(10);
 
-/// The same while the failover of a large group starts its VMs. The report of a promotion waits for that too.
-const GRACE_IN_LARGE_GROUP: SignedDuration = SignedDuration::from_secs(30);
-
 /// A role change whose epoch is stored.
 #[derive(Clone, Copy, Debug)]
 pub struct RoleChange<'a> {
@@ -30,8 +27,10 @@ pub struct RoleChange<'a> {
     pub source: &'a str,
     /// The cluster that becomes Secondary.
     pub target: &'a str,
-    /// Time until the status must say what the change waits for.
+    /// Time until the change is looked at again, because its status may have to say what it waits for.
     pub grace: Duration,
+    /// Whether an unplanned failover answers for it.
+    pub is_forced: bool,
     epoch: i64,
     in_large_group: bool,
 }
@@ -46,8 +45,8 @@ pub enum Next<'a> {
 }
 
 impl<'a> RoleChange<'a> {
-    /// None unless the request is in the first moments of a role change that is not forced. `in_large_group` while the
-    /// failover of one is starting the VMs.
+    /// None unless the request is in the first moments of a role change that is not forced, or `in_large_group`: the
+    /// failover of one is starting the VMs, and makes progress.
     pub fn of(
         request: &'a ProtectionRequest,
         in_large_group: bool,
@@ -60,21 +59,24 @@ impl<'a> RoleChange<'a> {
         );
         let epoch = status.role_epoch?;
         let began = message::since(&status.conditions, condition::PROTECTED, Truth::False, now);
-        let limit = if in_large_group {
-            GRACE_IN_LARGE_GROUP
-        } else {
-            GRACE
+        let rest = match in_large_group {
+            true => GRACE,
+            false => GRACE.saturating_sub(now.duration_since(began)),
         };
-        let grace = Duration::try_from(limit.saturating_sub(now.duration_since(began))).ok()?;
+        let (grace, is_forced) = (
+            Duration::try_from(rest).ok()?,
+            roles::is_forced(request, epoch),
+        );
         let is_routine = status.phase == Some(ProtectionPhase::FailingOver)
             && source != target
             && !grace.is_zero()
-            && !roles::is_forced(request, epoch)
+            && (in_large_group || !is_forced)
             && request.metadata.deletion_timestamp.is_none();
         is_routine.then_some(Self {
             source,
             target,
             grace,
+            is_forced,
             epoch,
             in_large_group,
         })
@@ -83,7 +85,15 @@ impl<'a> RoleChange<'a> {
     /// None if more than a role has to change, or an agent has answered in a way that the status must report. Only the
     /// `resource` of each side is looked at.
     pub fn next(&self, source: &Side, target: &Side) -> Option<Next<'a>> {
-        let (new, old) = (source.resource.present()?, target.resource.present()?);
+        let new = source.resource.present()?;
+        if self.is_forced {
+            // The whole decision gives the order, and demotes a site that answers.
+            let is_ordered = (new.spec.role, new.spec.role_epoch) == (Role::Primary, self.epoch)
+                && new.metadata.deletion_timestamp.is_none();
+            let is_lost = target.resource.unknown().is_some();
+            return (is_ordered && is_lost && self.waits_for(new)).then_some(Next::Wait);
+        }
+        let old = target.resource.present()?;
         if !self.is_routine(new) || !self.is_routine(old) {
             return None;
         }
@@ -98,11 +108,15 @@ impl<'a> RoleChange<'a> {
             });
             return Some(Next::Patch(cluster, patch));
         }
-        let seen = resource.status.as_ref()?.observed_generation;
+        self.waits_for(resource).then_some(Next::Wait)
+    }
+
+    /// Whether a resource that has its order leaves nothing to report yet.
+    fn waits_for(&self, resource: &DRBDResource) -> bool {
+        let is_unseen = (resource.status.as_ref())
+            .is_some_and(|it| it.observed_generation < resource.metadata.generation);
         // The VM starts without the report, which would take the API servers' time from the VMs that are still down.
-        let defers =
-            self.in_large_group && roles::seen(&source.resource, Role::Primary, self.epoch);
-        (seen < resource.metadata.generation || defers).then_some(Next::Wait)
+        is_unseen || self.in_large_group && roles::has(resource, Role::Primary, self.epoch)
     }
 
     fn is_routine(&self, resource: &DRBDResource) -> bool {

@@ -12,7 +12,7 @@ use super::bring_up::story;
 use super::world::{EAST, WEST, World, claim, observed, stop_both};
 use crate::protection::manifest::disks::OVERWRITTEN;
 use crate::protection::pair::role_change::{Next, RoleChange};
-use crate::protection::{Step, decide};
+use crate::protection::{Side, Step, decide};
 
 #[test]
 fn a_brisk_flip_writes_the_status_twice_and_a_slow_one_says_who_is_slow() {
@@ -346,7 +346,7 @@ fn a_resize_that_the_new_primarys_claim_has_missed_asks_for_that_claim() {
 }
 
 #[test]
-fn a_large_group_reports_a_promotion_after_its_starts_but_within_half_a_minute() {
+fn a_large_group_reports_a_promotion_after_its_starts() {
     let mut world = flipped();
     for cluster in [EAST, WEST] {
         let Some(Next::Patch(_, patch)) = short_path(&world) else {
@@ -365,6 +365,39 @@ fn a_large_group_reports_a_promotion_after_its_starts_but_within_half_a_minute()
         change.and_then(|it| it.next(&sides[WEST], &sides[EAST])) == Some(Next::Wait)
     };
     assert!(!waits(false, 0));
-    assert!(waits(true, 20));
-    assert!(!waits(true, 31));
+    assert!(waits(true, 0));
+    assert!(waits(true, 600));
+}
+
+#[test]
+fn a_forced_change_in_a_large_group_waits_only_with_its_order_and_while_the_old_site_is_lost() {
+    let mut world = flipped();
+    let epoch = world.seen.request.status.as_ref().unwrap().role_epoch;
+    let epoch = epoch.unwrap();
+    (world.seen.request.annotations_mut()).insert(FORCE_PRIMARY.into(), epoch.to_string());
+    let lost = Side::unreachable("it has no power");
+    let waits = |world: &World, in_large_group, old: &Side| {
+        let change = RoleChange::of(&world.seen.request, in_large_group, world.now);
+        let next = change.and_then(|it| it.next(&world.seen.sides[WEST], old));
+        assert!(!matches!(next, Some(Next::Patch(..))), "{next:?}");
+        next.is_some()
+    };
+    assert!(!waits(&world, true, &lost));
+    change_resource(&mut world, WEST, |resource| {
+        (resource.spec.role, resource.spec.role_epoch) = (Role::Primary, epoch);
+        resource.metadata.generation = Some(100);
+    });
+    assert!(waits(&world, true, &lost));
+    assert!(!waits(&world, false, &lost));
+    assert!(!waits(&world, true, &world.seen.sides[EAST]));
+    // The agent has seen the order, and could not carry it out.
+    change_resource(&mut world, WEST, |resource| {
+        resource.status.as_mut().unwrap().observed_generation = Some(100);
+    });
+    assert!(!waits(&world, true, &lost));
+    change_resource(&mut world, WEST, |resource| {
+        let status = resource.status.as_mut().unwrap();
+        (status.role, status.role_epoch) = (Some(Role::Primary), Some(epoch));
+    });
+    assert!(waits(&world, true, &lost));
 }
