@@ -71,8 +71,10 @@ async fn reconcile(cx: &Context, resource: DRBDResource) -> Result<Requeue, Reco
     }
     cx.publish(&seen.resource, &decision.notes).await;
     if let Some(status) = &decision.status {
+        // The spec is most of a resource, and has no part in the comparison.
+        let live = json!({"metadata": seen.resource.metadata, "status": seen.resource.status});
         cx.beside(&seen.resource)
-            .ensure_status(&json!(seen.resource), json!(status))
+            .ensure_status(&live, json!(status))
             .await?;
     }
     acted?;
