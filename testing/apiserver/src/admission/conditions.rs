@@ -13,16 +13,19 @@ pub(super) fn hold(
     request: &Value,
     ask: Ask<'_>,
 ) -> Result<bool, String> {
-    let of_request = [
-        ("request", condition::of(request)),
-        ("authorizer", authorizer::of(about(request))),
-    ];
     let mut failures = Vec::new();
     for condition in conditions {
         let expression = condition["expression"].as_str().unwrap_or("");
-        let mut variables = of_request.to_vec();
+        let mut variables = Vec::new();
+        if expression.contains("authorizer") {
+            variables.push(("authorizer", authorizer::of(about(request))));
+        }
         // Converting a whole object costs far more than a condition does.
-        for (name, value) in [("object", object), ("oldObject", old)] {
+        for (name, value) in [
+            ("object", object),
+            ("oldObject", old),
+            ("request", Some(request)),
+        ] {
             let paths = selections(expression, name);
             if !paths.is_empty() {
                 let paths = Vec::from_iter(paths.iter().map(Vec::as_slice));
