@@ -39,6 +39,7 @@ pub mod quantity;
 pub mod redact;
 pub mod redirect;
 pub mod retention;
+pub mod route;
 pub mod schedule;
 pub mod scheduling;
 pub mod seen;

@@ -12,6 +12,7 @@ use super::{Class, Id, Labels, Resource, Rule};
 use crate::object::{
     annotation, controller, is_deleted, label, labels, name, namespace, owners, uid,
 };
+use crate::route::Host;
 use crate::{digest, once};
 
 /// Users make these the owners of other objects, so that both are deleted together. No controller recreates what they own.
@@ -161,6 +162,9 @@ pub fn content(rule: &Rule, object: &Value) -> Value {
     let others = rule.assigned.iter().chain(held).map(String::as_str);
     for pointer in others.chain(["/apiVersion", "/kind", "/metadata", "/status"]) {
         remove(&mut content, &Vec::from_iter(pointer.split('/').skip(1)));
+    }
+    if Host::read(object) == Some(Host::Generated) {
+        remove(&mut content, &["spec", "host"]);
     }
     // That is the owner's choice of a headless Service.
     if object["spec"]["clusterIP"] == "None" {

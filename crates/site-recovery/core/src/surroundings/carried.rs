@@ -26,8 +26,6 @@ use crate::{ownership, vm};
 
 /// The value of [`DNS_CONTROLLER`] on the standby site, where nothing answers at the host name.
 const HELD: &str = external_dns::SITE_RECOVERY_STANDBY;
-/// OpenShift has chosen the host name of a Route with this annotation, in the domain of its cluster.
-const GENERATED_HOST: &str = "openshift.io/host.generated";
 
 /// Routes that take an address, a DNS record or a shared load balancer as soon as they exist.
 const CLAIMING: [&str; 3] = ["Gateway", "DNSEndpoint", "TargetGroupBinding"];
@@ -348,11 +346,7 @@ impl Pair<'_> {
     }
 
     fn content(&self, object: &Value) -> Value {
-        let mut content = inventory::content(self.rule, object);
-        if annotation(object, GENERATED_HOST) == "true" {
-            vm::remove(&mut content, &["spec", "host"]);
-        }
-        content
+        inventory::content(self.rule, object)
     }
 
     /// What its owner chose, as far as that holds on both sites.

@@ -169,12 +169,15 @@ fn a_copy_is_published_only_where_a_vm_runs_behind_it() {
 #[test]
 fn a_route_does_not_take_the_host_name_that_its_cluster_chose() {
     let route = kind("route.openshift.io/v1", "Route", "routes");
-    let generated = |host: &str| json!({"metadata": {"annotations": {"openshift.io/host.generated": "true"}}, "spec": {"host": host, "to": {"name": "web"}}});
-    let mut sites = Sites::new(route, generated("web.apps.east"));
+    let generated = |host: &str| json!({"metadata": {"namespace": "shop", "annotations": {"openshift.io/host.generated": "true"}}, "spec": {"host": host, "to": {"name": "web"}}});
+    let mut sites = Sites::new(route, generated("web-shop.apps.east"));
     assert_eq!(sites.get(1)["spec"], json!({"to": {"name": "web"}}));
-    sites.edit(1, &generated("web.apps.west"));
+    sites.edit(1, &generated("web-shop.apps.west"));
     assert_eq!(sites.fail_over(), None);
-    assert_eq!(sites.get(1)["spec"]["host"], "web.apps.east");
+    assert_eq!(sites.get(1)["spec"]["host"], "web-shop.apps.east");
+
+    let edited = Sites::new(route, generated("shop.example"));
+    assert_eq!(edited.get(1)["spec"]["host"], "shop.example");
 }
 
 #[test]

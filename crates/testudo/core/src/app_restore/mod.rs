@@ -33,6 +33,7 @@ pub mod recreate;
 mod redirect;
 mod refusal;
 mod remapped;
+mod route_hosts;
 pub(crate) mod scan;
 pub mod skeleton;
 #[cfg(test)]
