@@ -292,6 +292,10 @@ rules:
   - apiGroups: ["rbac.authorization.k8s.io"]
     resources: ["rolebindings", "roles"]
     verbs: ["patch", "delete"]
+  # The resource modifiers of a restore on OpenShift, in Velero's namespace.
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    verbs: ["create"]
   # The hooks of Recipes.
   - apiGroups: [""]
     resources: ["pods/exec"]

@@ -9,7 +9,7 @@ use k8s_openapi::ByteString;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::vrg::contents::RESTORE_HOOK;
+use crate::vrg::contents::{DEPLOYMENT_CONFIGS, RESTORE_HOOK};
 
 /// The volume types that lead to no storage outside the copy. The kubelet mounts the others, whatever the NetworkPolicy says.
 const OWN_VOLUMES: [&str; 8] = [
@@ -51,6 +51,12 @@ pub(super) fn apply(
     // Their controllers may not know the copy, and its namespace would then never go.
     remove(&mut copy, "/metadata", |key| key == "finalizers");
     remove(&mut copy, "/metadata/annotations", publishes_host);
+    if resource == DEPLOYMENT_CONFIGS {
+        // With these, OADP's plugin scales one with volumes to zero.
+        remove(&mut copy, "/metadata/annotations", |key| {
+            key.starts_with("oadp.openshift.io/")
+        });
+    }
     if resource == "services" {
         note(confine_service(&mut copy), "Reachable only inside the copy");
     }

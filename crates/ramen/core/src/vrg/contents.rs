@@ -8,6 +8,7 @@ use farshore_common::needs::UsedFields;
 use farshore_common::object::{
     controller, finalizers, has_finished, items, name, namespace, text, uid,
 };
+use farshore_common::route::ROUTES;
 use farshore_common::text::fits;
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -41,6 +42,8 @@ const RUNS_PODS: [&str; 3] = [
 /// The one kind that is restored before its Secret. Its controller adopts no Secret, and can only write the same content.
 /// Others would generate a new password or key.
 const SEALED_SECRETS: &str = "sealedsecrets.bitnami.com";
+/// The resource of OpenShift's DeploymentConfigs.
+pub(crate) const DEPLOYMENT_CONFIGS: &str = "deploymentconfigs.apps.openshift.io";
 /// Part of the annotations of Velero's restore hooks. They run only in a pod that Velero has restored.
 pub(crate) const RESTORE_HOOK: &str = "hook.restore.velero.io/";
 
@@ -66,6 +69,8 @@ pub struct Contents {
     accounts: BTreeMap<String, Value>,
     /// The owner references of objects, by their UID.
     references: BTreeMap<String, Vec<Value>>,
+    /// The Routes and DeploymentConfigs by their UID, each with its resource.
+    changed_by_oadp: BTreeMap<String, (&'static str, Value)>,
 }
 
 /// A Secret to create with a reference to its owner, which Velero would drop. Its controller would then refuse to update it.
@@ -139,7 +144,23 @@ impl Contents {
             self.accounts.insert(uid(&object).into(), object);
         } else if resource == SECRET.plural && controller(&object).is_some() {
             self.secrets.push(object);
+        } else if let Some(known) = [ROUTES, DEPLOYMENT_CONFIGS]
+            .into_iter()
+            .find(|it| *it == resource)
+        {
+            self.changed_by_oadp
+                .insert(uid(&object).into(), (known, object));
         }
+    }
+
+    /// The objects that OADP's plugin may change in a restore, each with its resource.
+    pub(super) fn changed_by_oadp(&self) -> impl Iterator<Item = &(&'static str, Value)> {
+        self.changed_by_oadp.values()
+    }
+
+    /// Whether it has a pod that no captured controller would recreate.
+    pub(super) fn has_pod_to_restore(&self) -> bool {
+        (self.derived.get("pods")).is_some_and(|needed| !needed.is_subset(&self.uids))
     }
 
     /// The [`content_digest`] of an object of a per-site kind.

@@ -8,6 +8,7 @@
 mod archives;
 mod jobs;
 mod leftovers;
+mod modifiers;
 mod observed;
 mod owners;
 mod primary;

@@ -12,7 +12,7 @@ use super::super::Observed;
 use super::super::accounts::Account;
 use super::super::contents::{Contents, OwnedSecret, content_digest, keeps_content};
 use super::leftovers::{Deletion, deletions};
-use super::velero;
+use super::{modifiers, velero};
 use crate::recipe::{Action, Group};
 
 pub(super) const RESTORE_NAME: &str = "velero.io/restore-name";
@@ -39,6 +39,8 @@ pub struct Restore {
     pub accounts: Vec<Account>,
     /// Each is created if its owner exists.
     pub secrets: Vec<OwnedSecret>,
+    /// The ConfigMap of its resource modifiers. The manifest is to name it once it exists.
+    pub modifiers: Option<Value>,
     /// Velero's object.
     pub manifest: Value,
 }
@@ -168,10 +170,12 @@ pub(super) fn next(
         })
     });
     let accounts = Vec::from_iter(accounts);
+    let modifiers = contents.and_then(|it| modifiers::config_map(o, it, backup));
     let alone = |manifest| Restore {
         deletions: Vec::new(),
         accounts: accounts.clone(),
         secrets: Vec::new(),
+        modifiers: modifiers.clone(),
         manifest,
     };
     if !group.is_default() {
@@ -202,6 +206,7 @@ pub(super) fn next(
         deletions: contents.map(|it| deletions(o, it)).unwrap_or_default(),
         accounts: accounts.clone(),
         secrets: secrets.clone(),
+        modifiers: modifiers.clone(),
         manifest,
     };
     let mut rest = None;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_common::Cause;
 use farshore_common::object::{name, namespace, path, text, uid};
 use farshore_common::words::list;
-use farshore_ramen_core::kinds::{SECRET, SERVICE_ACCOUNT};
+use farshore_ramen_core::kinds::{CONFIG_MAP, SECRET, SERVICE_ACCOUNT};
 use farshore_ramen_core::permission::Permission;
 use farshore_ramen_core::vrg::Observed;
 use farshore_ramen_core::vrg::contents::OwnedSecret;
@@ -60,10 +60,23 @@ pub(super) async fn start(cx: &Context, request: &Restore) -> Result<Option<Stri
             warnings.push(format!("Secret {name} was restored without its owner"));
         }
     }
+    let mut manifest = request.manifest.clone();
+    if let Some(modifiers) = &request.modifiers {
+        let maps = frame.local::<Value>(CONFIG_MAP, namespace(modifiers));
+        match maps.create(modifiers).await {
+            Ok(_) => {
+                manifest["spec"]["resourceModifier"] =
+                    json!({"kind": CONFIG_MAP.kind, "name": name(modifiers)});
+            }
+            Err(why) => warnings.push(format!(
+                "Routes may have other hosts, and DeploymentConfigs no replicas ({why})"
+            )),
+        }
+    }
     let restores = cx
         .frame
         .local::<Value>(RESTORE, namespace(&request.manifest));
-    (restores.create_new(&request.manifest).await).map_err(|why| why.to_string())?;
+    (restores.create_new(&manifest).await).map_err(|why| why.to_string())?;
     Ok((!warnings.is_empty()).then(|| list(&warnings)))
 }
 
