@@ -7,12 +7,14 @@
 //! | --- | --- |
 //! | `references` | objects that workloads, Ingresses and RoleBindings name and the standby lacks |
 //! | `needs` | bindings, API versions and Services that the source has and the standby lacks |
+//! | `images` | images that the standby's internal registry lacks |
 //! | `launch` | pods that admission refuses |
 //! | `quota` | ResourceQuotas that all replicas together exceed |
 //! | `nodes` | pods that fit no node |
 //! | `objects` | every other object that differs between the sites, by the shared rule |
 //! | `skipped` | folders that Kopia left out of the backup |
 
+mod images;
 mod launch;
 mod needs;
 mod nodes;
@@ -66,6 +68,8 @@ pub struct Standby {
     /// The references that were seen to be absent.
     pub absent: BTreeSet<Reference>,
     pub storage_classes: Vec<Value>,
+    /// The ImageStreams of [`Objects::image_namespaces`]. None if they may not be read.
+    pub image_streams: Option<Vec<Value>>,
     /// The PersistentVolumes of [`Objects::claims`].
     pub volumes: Vec<Value>,
     /// None if they may not be read.
@@ -196,6 +200,7 @@ fn examine(seen: &Observed, standby: &Standby, report: &mut Report) {
     judge_user_ranges(seen, standby, report);
     references::judge(seen, standby, report);
     needs::judge(seen, standby, report);
+    images::judge(seen, standby, report);
     let over_quota = quota::judge(seen, standby, report);
     launch::judge(seen, standby, &over_quota, report);
     if meta::annotation(&seen.instance.metadata, NODES_ON_DEMAND) != "true" {

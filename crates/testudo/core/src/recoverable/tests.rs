@@ -129,6 +129,32 @@ fn a_missing_class_is_named_once_with_its_user_and_the_command() {
 }
 
 #[test]
+fn an_image_of_the_internal_registry_must_be_in_the_standbys_image_stream() {
+    let tags = json!([{"tag": "latest", "items": [{"image": "sha256:1"}]}, {"tag": "failed"}]);
+    let metadata = json!({"namespace": "builds", "name": "web"});
+    let stream = json!({"metadata": metadata, "status": {"tags": tags}});
+    for (image, is_there) in [
+        ("web", true),
+        ("web:old@sha256:1", true),
+        ("web@sha256:2", false),
+        ("web:failed", false),
+        ("db", false),
+    ] {
+        let image = format!("image-registry.openshift-image-registry.svc:5000/builds/{image}");
+        let pod = json!({"containers": [{"name": "main", "image": image}]});
+        let mut case = Case::deployment(1, pod);
+        assert!(case.standby.objects.image_namespaces().contains("builds"));
+        case.standby.image_streams = Some(vec![stream.clone()]);
+        if !is_there {
+            case.finds(Severity::Missing, &format!("registry lacks {image}"));
+            let accepted = [("farshore.io/accept".into(), "ImageStream/*".into())];
+            case.instance.metadata.annotations = Some(accepted.into());
+        }
+        case.passes();
+    }
+}
+
+#[test]
 fn a_pod_needs_all_that_it_names_but_what_is_optional() {
     let pod = json!({
         "serviceAccountName": "app", "runtimeClassName": "kata", "imagePullSecrets": [{"name": "pull"}],

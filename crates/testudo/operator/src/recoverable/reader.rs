@@ -59,7 +59,12 @@ impl Reader {
     ) -> BoxFuture<'a, Result<Option<Vec<T>>, Cause>> {
         let lists = all(namespaces, move |namespace| {
             Box::pin(async move {
-                match self.cluster.view::<T>(kind, namespace).look_all("").await {
+                match self
+                    .cluster
+                    .view::<T>(kind, namespace)
+                    .look_if_served("")
+                    .await
+                {
                     Seen::Present(objects) => Ok(Some(objects)),
                     Seen::Absent => Ok(Some(Vec::new())),
                     Seen::Unknown(why) => self.excuse("list", kind, why).map(|()| None),

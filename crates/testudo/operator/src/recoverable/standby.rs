@@ -46,7 +46,10 @@ pub(super) async fn read(
             .iter()
             .filter(|claim| phase(claim) == "Bound"),
     );
-    let (all_namespaces, absent, trials, pods, volumes) = try_join!(
+    let image_namespaces = objects.image_namespaces();
+    let image_namespaces = Vec::from_iter(image_namespaces.iter().map(String::as_str));
+    let (image_streams, all_namespaces, absent, trials, pods, volumes) = try_join!(
+        reader.list(kinds::IMAGE_STREAM, &image_namespaces),
         all_namespaces(cluster, seen.needs),
         reader.absent(references, &objects),
         all(&objects.launches, |launch| Box::pin(try_out(
@@ -71,6 +74,7 @@ pub(super) async fn read(
         trials,
         absent,
         storage_classes,
+        image_streams,
         volumes: volumes.into_iter().flatten().collect(),
         nodes,
         quotas,
