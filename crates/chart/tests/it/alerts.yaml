@@ -310,3 +310,32 @@ tests:
       - expr: ALERTS{alertname=~"SiteRecovery(.*Silent|RPOViolated)"}
         eval_time: 75m
         exp_samples: []
+
+  - name: a credential's problem is one alert for each site after 15 minutes, until the credential is renewed
+    interval: 1m
+    input_series:
+      - { series: 'ramen_cluster_credential_problem{obj_name="east", pod="a"}', values: 1x9 0x40 }
+      - { series: 'ramen_cluster_credential_problem{obj_name="west", pod="a"}', values: 1x29 0x20 }
+      - { series: 'ramen_cluster_credential_problem{obj_name="west", pod="b"}', values: 1x29 0x20 }
+      - { series: 'farshore_plan_credential_problem{namespace="system", exported_namespace="dr", plan="shop", cluster="east"}', values: 1x9 0x40 }
+      - { series: 'farshore_plan_credential_problem{namespace="system", exported_namespace="dr", plan="shop", cluster="west"}', values: 1x29 0x20 }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertname=~".*CredentialProblem", alertstate="firing"}', eval_time: 9m, exp_samples: [] }
+      - { expr: 'ALERTS{alertname=~".*CredentialProblem"}', eval_time: 31m, exp_samples: [] }
+    alert_rule_test:
+      - alertname: RamenCredentialProblem
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: { obj_name: west, severity: warning }
+            exp_annotations:
+              summary: The credential of DRCluster west is rejected, or expires soon
+              description: Failover needs it. The condition CredentialProblem has the cause.
+              runbook_url: docs/operations/monitoring.md#ramen
+      - alertname: RecoveryPlanCredentialProblem
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: { namespace: system, exported_namespace: dr, plan: shop, cluster: west, severity: warning }
+            exp_annotations:
+              summary: The credential of RecoveryPlan dr/shop for west is rejected, or expires soon
+              description: Its runs need it. The condition CredentialProblem.west has the cause.
+              runbook_url: docs/operations/monitoring.md#recovery-plans

@@ -14,15 +14,16 @@ use farshore_lab::scenario::{options, pass};
 use farshore_lab::simulators::crds;
 use farshore_lab::topology::SITES;
 use farshore_lab::wait::eventually;
-use farshore_plan_lab::plans::Planner;
+use farshore_plan_lab::plans::{PLANS, Planner};
 use farshore_plan_lab::workloads::{GROUP, protect_application, protect_shop, protect_vm};
 use farshore_plan_lab::{CombinedLab, Engines, Options};
+use farshore_ramen_lab::{self as ramen, Transport};
 use farshore_runtime::Clock;
 use farshore_site_recovery_lab::SYSTEM_NAMESPACE;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use crate::{VMS, db, lab, step};
+use crate::{RAMEN, VMS, approval, db, lab, step};
 use prometheus::Prometheus;
 
 const WORKLOAD_NAMESPACE: &str = "trilio-site-recovery-system";
@@ -53,8 +54,13 @@ async fn sample(lab: &Lab, cluster: &str, series: &str) -> Result<Option<i64>> {
 /// Waits until `holds` is true of the metric `farshore_application_<metric>` of an application.
 async fn reports(lab: &Lab, of: &str, metric: &str, holds: impl Fn(i64) -> bool) -> Result<()> {
     let series = format!("farshore_application_{metric}{{{of}}}");
-    eventually(&series, || async {
-        let value = sample(lab, "hub", &series).await?;
+    until_sample(lab, &series, holds).await
+}
+
+/// Waits until `holds` is true of a series of the hub.
+async fn until_sample(lab: &Lab, series: &str, holds: impl Fn(i64) -> bool) -> Result<()> {
+    eventually(series, || async {
+        let value = sample(lab, "hub", series).await?;
         ensure!(value.is_some_and(&holds), "it is {value:?}");
         Ok(Some(()))
     })
@@ -136,6 +142,57 @@ async fn all_engines_report_protection_rpo_and_their_last_test_under_the_same_na
     reports(lab, group, "rpo_seconds", |seconds| seconds > 0).await?;
     lab.fault("link heal").await?;
     reports(lab, group, "protected", |value| value == 1).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn ramen_and_plans_report_a_credential_that_expires_soon_or_is_rejected() -> Result<()> {
+    let own = Options {
+        transport: Transport::Direct,
+        plans: true,
+        ..Options::default()
+    };
+    let combined = CombinedLab::start(crate::options(), RAMEN, own, CancellationToken::new());
+    let combined = combined.await?;
+    let lab = &*combined.lab;
+    protect_application(&combined).await?;
+    let steps = json!([step("ask", &[], approval())]);
+    Planner::on(lab, "hub").plan(steps).await?;
+
+    for (series, stored_in, (namespace, account)) in [
+        (
+            r#"ramen_cluster_credential_problem{obj_type="DRCluster",obj_name="west"}"#,
+            ramen::NAMESPACE,
+            (ramen::NAMESPACE, "ramen-hub-access"),
+        ),
+        (
+            r#"farshore_plan_credential_problem{namespace="dr-plans",plan="shop",cluster="west"}"#,
+            PLANS,
+            ("farshore-access", "plans"),
+        ),
+    ] {
+        let accounts = lab.objects("west", "ServiceAccount", namespace);
+        let secrets = lab.objects("hub", "Secret", stored_in);
+        let of_east = series.replace("west", "east");
+        let issue = async |days: i64| {
+            let spec = json!({ "expirationSeconds": days * 24 * 3600 });
+            let request = json!({ "apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": spec });
+            let issued = accounts.post(account, "token", request).await?;
+            anyhow::Ok(text(&issued["status"]["token"]).to_owned())
+        };
+        for (case, token, problem) in [
+            ("expiring", issue(29).await?, 1),
+            ("renewed", issue(31).await?, 0),
+            ("rejected", "unknown".to_owned(), 1),
+            ("replaced", issue(365).await?, 0),
+        ] {
+            let data = json!({ "kubeconfig": lab.wire.kubeconfig(&[("west", &token)])? });
+            secrets.patch("west", json!({ "stringData": data })).await?;
+            let reported = until_sample(lab, series, |value| value == problem);
+            reported.await.context(case)?;
+            assert_eq!(sample(lab, "hub", &of_east).await?, Some(0), "{case}");
+        }
+    }
+    Ok(())
 }
 
 #[tokio::test(start_paused = true)]
