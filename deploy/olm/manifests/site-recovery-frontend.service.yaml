@@ -11,7 +11,6 @@ metadata:
     app.kubernetes.io/part-of: site-recovery
     app.kubernetes.io/version: "0.4.0"
   name: site-recovery-frontend
-  namespace: site-recovery-system
 spec:
   ports:
   - name: console

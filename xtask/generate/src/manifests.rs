@@ -119,9 +119,14 @@ pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
                 }
             },
             "Service" => {
+                // OLM chooses the namespace, and `opm` refuses a bundle that names one.
+                let mut service = object.clone();
+                if let Some(metadata) = service["metadata"].as_object_mut() {
+                    metadata.remove("namespace");
+                }
                 files.insert(
                     format!("deploy/olm/manifests/{}.service.yaml", name(object)),
-                    yaml([object])?,
+                    yaml([&service])?,
                 );
             }
             "Secret" | "Route" | "OAuthClient" => entrance.push(object),
@@ -150,6 +155,8 @@ pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
     }
     install["deployments"] = deployments.into();
     files.insert("deploy/console-openshift.yaml".into(), yaml(entrance)?);
+    let for_olm = olm_policy()?;
+    policy.extend(&for_olm);
     files.insert("deploy/force-policy.yaml".into(), yaml(policy)?);
     files.insert(
         format!("deploy/olm/manifests/{PACKAGE}.clusterserviceversion.yaml"),
@@ -160,6 +167,12 @@ pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
         yaml([&json!({"annotations": bundle_labels()})])?,
     );
     Ok(files)
+}
+
+/// The admission policy that takes back what OLM grants to the users of every namespace, with its binding.
+pub fn olm_policy() -> anyhow::Result<Vec<Value>> {
+    serde_saphyr::from_multiple(include_str!("../olm-policy.yaml"))
+        .context("reading olm-policy.yaml")
 }
 
 /// What OLM wants both in the bundle's metadata and as labels of its image.

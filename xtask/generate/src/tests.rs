@@ -123,13 +123,27 @@ fn the_containerfile_and_the_pages_name_the_current_images_and_versions() {
     }
 }
 
-/// `operator-sdk bundle validate` refuses a bundle with the file of a Deployment's account.
-#[test]
-fn olm_creates_the_account_of_every_deployment_in_the_bundle() {
+fn bundle_objects() -> Vec<serde_json::Value> {
     let mut bundle = manifests::render().unwrap();
     bundle.retain(|path, _| path.starts_with("deploy/olm/manifests/"));
     let parse = |text: &String| serde_saphyr::from_str::<serde_json::Value>(text).unwrap();
-    let objects = Vec::from_iter(bundle.values().map(parse));
+    Vec::from_iter(bundle.values().map(parse))
+}
+
+/// `opm alpha bundle validate` refuses one that does.
+#[test]
+fn no_object_of_the_bundle_names_a_namespace() {
+    let objects = bundle_objects();
+    assert!(objects.iter().any(|object| object["kind"] == "Service"));
+    for object in objects {
+        assert!(object["metadata"]["namespace"].is_null(), "{object}");
+    }
+}
+
+/// `operator-sdk bundle validate` refuses a bundle with the file of a Deployment's account.
+#[test]
+fn olm_creates_the_account_of_every_deployment_in_the_bundle() {
+    let objects = bundle_objects();
     let of_kind = |kind: &str| objects.iter().find(|object| object["kind"] == kind);
     assert_eq!(of_kind("ServiceAccount"), None);
     let install = &of_kind("ClusterServiceVersion").unwrap()["spec"]["install"]["spec"];

@@ -2,11 +2,13 @@
 //! so that an object needs only the field in question.
 
 use farshore_apiserver::{ApiServer, Options};
-use farshore_chart::{Release, overlay};
-use kube::api::{ApiResource, DynamicObject, Patch, PatchParams, PostParams};
+use farshore_chart::{PROTECTIONZONE_CONTROLLER, Release, overlay};
+use farshore_site_recovery_api::meta::labels::MIRROR;
+use kube::api::{ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams};
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
+use crate::manifests::olm_policy;
 use crate::reach::policy::{REQUESTED_BY, REQUESTED_GENERATION, REQUESTER_CHECKED};
 use crate::reach::table::{
     Check, Name, Namespace, Permission, Requester, Segment, Table, plural_and_group,
@@ -82,18 +84,23 @@ impl Cluster {
         );
         for manifest in chart.render(&release, &json!({})).unwrap() {
             let name = manifest["metadata"]["name"].as_str().unwrap();
-            let kind = manifest["kind"].as_str().unwrap();
-            let plural = match kind {
-                _ if !name.ends_with("-reach") => continue,
-                "ValidatingAdmissionPolicy" => "validatingadmissionpolicies",
-                _ => "validatingadmissionpolicybindings",
-            };
-            let resource = format!("{plural}.admissionregistration.k8s.io");
-            cluster
-                .add(&resource, kind, "", name, manifest.clone())
-                .await;
+            if name.ends_with("-reach") {
+                cluster.add_policy(&manifest).await;
+            }
         }
         cluster
+    }
+
+    /// Adds an admission policy or its binding.
+    async fn add_policy(&self, manifest: &Value) {
+        let name = manifest["metadata"]["name"].as_str().unwrap();
+        let kind = manifest["kind"].as_str().unwrap();
+        let plural = match kind {
+            "ValidatingAdmissionPolicy" => "validatingadmissionpolicies",
+            _ => "validatingadmissionpolicybindings",
+        };
+        let resource = format!("{plural}.admissionregistration.k8s.io");
+        self.add(&resource, kind, "", name, manifest.clone()).await;
     }
 
     fn objects(&self, token: &str, resource: &str, kind: &str, namespace: &str) -> Objects {
@@ -328,6 +335,45 @@ async fn a_request_names_no_one_but_its_caller() {
             his.patch("plain", &failover).await.unwrap();
             his.patch("plain", &by(&oscar, &uid)).await.unwrap();
             his.create("restored", by(&alice, &uid)).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_olm_grants_in_every_namespace_writes_no_zone_drbd_resource_or_mirror() {
+    const GROUP: &str = "siterecovery.trilio.io";
+    const REFUSAL: &str = "the roles admin and edit do not cover";
+    let cluster = Cluster::new(&Table::read().unwrap(), PROTECTIONZONE_CONTROLLER).await;
+    for manifest in olm_policy().unwrap() {
+        cluster.add_policy(&manifest).await;
+    }
+    let mirror = json!({"metadata": {"labels": {MIRROR: "true"}}});
+    let unlabel = json!({"metadata": {"labels": {MIRROR: null}}});
+    for plural in ["protectionzones", "drbdresources", "protectiongroups"] {
+        let resource = format!("{plural}.{GROUP}");
+        let user = async |name: &str, namespace: &str, verb: &str| {
+            let rule = json!({"apiGroups": [GROUP], "resources": [plural], "verbs": [verb]});
+            cluster.grant(name, plural, namespace, rule).await;
+            let token = cluster.server.issue_token(name, &[]);
+            cluster.objects(&token, &resource, &kind_of(&resource), OWN)
+        };
+        let tenant = user("tenant", OWN, "*").await;
+        assert_refused(tenant.create("a", mirror.clone()).await, REFUSAL);
+        // As the processes and `site-recovery-zone-admin`.
+        let with_status = cluster.user(plural, &resource, &["create", "patch"]).await;
+        with_status.create("a", mirror.clone()).await.unwrap();
+        if plural == "protectionzones" {
+            continue;
+        }
+        assert_refused(tenant.patch("a", &unlabel).await, REFUSAL);
+        let params = DeleteParams::default();
+        let refusal = tenant.api.delete("a", &params).await.unwrap_err();
+        assert!(refusal.to_string().contains(REFUSAL), "{refusal}");
+        let collector = user("collector", "", "delete").await;
+        collector.api.delete("a", &params).await.unwrap();
+        if plural == "protectiongroups" {
+            tenant.create("of-the-hub", json!({})).await.unwrap();
+            assert_refused(tenant.patch("of-the-hub", &mirror).await, REFUSAL);
         }
     }
 }
