@@ -37,6 +37,7 @@ fn the_commands_of_the_ramen_pages_work_as_they_stand() {
     std::thread::scope(|scope| {
         scope.spawn(|| without_git(&terminal));
         pages.follow("lab.farshore.io/app", &[]);
+        pages.follow("create role", &["created"]);
         pages.confirm("protect placement/billing", &[]);
         let spec = || terminal.does("kubectl -n billing-ns get drpc billing -o jsonpath='{.spec}'");
         let created = spec();

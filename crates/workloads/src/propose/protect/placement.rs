@@ -6,6 +6,8 @@ use farshore_common::names::derived;
 use farshore_common::{LABEL_LIMIT, meta, object, spelling, words};
 use farshore_ramen_api::meta::annotations::SCHEDULING_DISABLED;
 use farshore_ramen_api::{DRPlacementControl, DRPolicy};
+use kube::Resource;
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use super::overlap;
@@ -55,6 +57,18 @@ impl ProtectPlacement {
     /// The names of the DRPolicy and of the source.
     fn policy_and_source<'a>(&'a self, cx: &Context<'a>) -> Result<(&'a str, &'a str), Blocker> {
         let given = self.policy.as_deref();
+        if are_policies_forbidden(cx) {
+            let policy = given.ok_or_else(|| {
+                Blocker::invalid("policy", "You may not list DRPolicies, so name one.")
+            })?;
+            let source = self.source.as_deref().ok_or_else(|| {
+                Blocker::invalid(
+                    "sourceCluster",
+                    "Name the cluster that runs the application.",
+                )
+            })?;
+            return Ok((policy, source));
+        }
         let all = cx.objects.all::<DRPolicy>();
         let meant =
             all.filter(|policy| given.is_none_or(|name| name == meta::name(&policy.metadata)));
@@ -84,6 +98,17 @@ impl ProtectPlacement {
     }
 }
 
+/// DRPolicies have no namespace, so a team's role cannot show them.
+fn are_policies_forbidden(cx: &Context) -> bool {
+    if cx.objects.all::<DRPolicy>().next().is_some() {
+        return false;
+    }
+    let listed = cx
+        .answers
+        .list::<IgnoredAny>(&DRPolicy::url_path(&(), None));
+    listed.is_err_and(|blocker| blocker.kind == BlockerKind::Forbidden)
+}
+
 pub(in crate::propose) fn propose(cx: &Context, asked: &ProtectPlacement) -> Proposal {
     let (namespace, name) = (asked.namespace.as_str(), asked.name.as_str());
     let title = format!("Protect the application of Placement {namespace}/{name} with Ramen");
@@ -103,6 +128,11 @@ pub(in crate::propose) fn propose(cx: &Context, asked: &ProtectPlacement) -> Pro
         format!("Replicate {which} PVCs by DRPolicy {policy}."),
     ];
     proposal.warnings = vec!["The policy and the PVC selector cannot be changed later.".into()];
+    if are_policies_forbidden(cx) {
+        proposal.warnings.push(
+            "You may not list DRPolicies, so the policy and the cluster are not checked.".into(),
+        );
+    }
     proposal
         .warnings
         .extend(overlap::warnings(cx.objects, &[namespace], Engine::Ramen));
@@ -129,6 +159,33 @@ pub(in crate::propose) fn propose(cx: &Context, asked: &ProtectPlacement) -> Pro
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::board::{Board, HubObjects};
+    use crate::propose::{Answers, Question};
+
+    #[test]
+    fn a_policy_is_taken_as_named_only_from_a_user_who_may_not_list_them() {
+        let asked = ProtectPlacement {
+            policy: Some("pair".into()),
+            source: Some("east".into()),
+            ..ProtectPlacement::default()
+        };
+        let forbidden = Blocker::new(BlockerKind::Forbidden, "forbidden");
+        for (listed, chosen) in [
+            (Err(forbidden), Some(("pair", "east"))),
+            (Ok(json!([])), None),
+        ] {
+            let mut answers = Answers::default();
+            answers.answer(Question::List(DRPolicy::url_path(&(), None)), listed);
+            let (objects, board) = (HubObjects::default(), Board::default());
+            let cx = Context {
+                objects: &objects,
+                board: &board,
+                answers: &answers,
+                now: jiff::Timestamp::UNIX_EPOCH,
+            };
+            assert_eq!(asked.policy_and_source(&cx).ok(), chosen);
+        }
+    }
 
     #[test]
     fn the_drpc_has_the_name_of_its_placement_or_a_shortened_one() {
