@@ -1,6 +1,6 @@
 //! The parts of `verify`. They use the build of the tests.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use super::part::{Part, UPSTREAM_CRDS, VELERO};
 use super::shell::Shell;
@@ -41,6 +41,12 @@ pub(super) const PARTS: &[Part] = &[
     )
     .tools(&["kubectl", "jq", "busybox-static", "iproute2"])
     .peer("FARSHORE_PEERS/helm-controller"),
+    Part::new(
+        "openshift",
+        "the guide to OpenShift, the tutorial and each engine's life on OpenShift's control plane",
+        openshift,
+    )
+    .peer("FARSHORE_PEERS/openshift/kube-apiserver"),
     Part::new(
         "applications",
         "a folder of applications is protected, tested, failed over and failed back",
@@ -166,6 +172,13 @@ const FAILOVERS: [&str; 3] = [
     "ramen::story::the_demo_passes_its_checks_through_open_cluster_management",
 ];
 
+/// The manual's commands, and a loss of a site in which the data is checked.
+const ON_OPENSHIFT: [&str; 3] = [
+    "openshift::the_guide_installs_all_engines",
+    "openshift::a_namespaces_administrator",
+    "combined::each_engine_fails_over_its_workload_when_east_is_lost",
+];
+
 /// The points are numbered in a mixed order, so a range has all flows and faults.
 const CRASH_POINTS: [&str; 5] = [
     "--every-moment --once --seeds 0..100",
@@ -210,6 +223,15 @@ fn flux(shell: &mut Shell) -> Result<()> {
     let lab = shell.built("dev", "farshore")?;
     shell.put_on_path(lab.parent().context("the lab has no folder")?.into())?;
     run(&mut shell.command("testing/flux/run"))
+}
+
+fn openshift(shell: &mut Shell) -> Result<()> {
+    shell.pass_folder("FARSHORE_PEERS")?;
+    let oc = std::path::absolute(std::env::var("FARSHORE_PEERS")?)?.join("oc");
+    ensure!(oc.is_file(), "{} is missing", oc.display());
+    shell.set("KUBECTL", oc);
+    shell.set("FARSHORE_PLATFORM", "openshift");
+    shell.on_real_servers(&ON_OPENSHIFT, 0, 1)
 }
 
 fn applications(shell: &mut Shell) -> Result<()> {

@@ -9,6 +9,7 @@ mod installed;
 mod link;
 mod lost_hub;
 mod night;
+mod openshift;
 mod plans;
 mod points;
 mod queue;

@@ -37,6 +37,14 @@ impl<'a> Reader<'a> {
         self
     }
 
+    /// Compares no output, for a lab in another state than the pages assume.
+    pub fn without_samples(mut self) -> Self {
+        for step in &mut self.left {
+            step.sample = None;
+        }
+        self
+    }
+
     /// The first remaining block with these words. If the page shows its output, pass the real one to [`Self::printed`].
     #[track_caller]
     pub fn take(&mut self, words: &str) -> String {

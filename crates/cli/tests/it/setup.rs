@@ -38,18 +38,25 @@ fn with_result(report: &str, result: &str) -> Vec<String> {
         .collect()
 }
 
-/// Runs the commands that `install --grant-access` has printed. Only east has a Velero, whose password west needs.
-fn the_granted_access_protects_a_namespace(terminal: &Terminal, printed: &str) {
+/// Runs the commands that `install --grant-access` has printed, with the lab's bucket.
+pub fn register_testudo(terminal: &Terminal, printed: &str) {
     let last = "kubectl dr check testudo --wait";
     let script = &printed[printed.find("# To finish").unwrap()..printed.find(last).unwrap()];
     terminal.does(&format!(
         r#"lab() {{ sed -n "s/^ *$1: //p" .farshore/testudo.yaml; }}
 S3_PLAIN_HTTP=true S3_ENDPOINT=$(lab endpoint) S3_REGION=$(lab region) S3_BUCKET=$(lab bucket) S3_ACCESS_KEY=$(lab accessKey) S3_SECRET_KEY=$(lab secretKey)
-{script}{last}
-sed 's/: shop/: store/' examples/testudo/2-shop.yaml | kubectl --context east apply -f -
-kubectl --context east -n store wait sts/db --for=jsonpath='{{.status.readyReplicas}}'=2 --timeout=2m
-kubectl dr protect namespace/store --yes --wait --timeout 3m"#
+{script}{last}"#
     ));
+}
+
+/// Only east has a Velero, whose password west needs.
+fn the_granted_access_protects_a_namespace(terminal: &Terminal, printed: &str) {
+    register_testudo(terminal, printed);
+    terminal.does(
+        "sed 's/: shop/: store/' examples/testudo/2-shop.yaml | kubectl --context east apply -f -
+        kubectl --context east -n store wait sts/db --for=jsonpath='{.status.readyReplicas}'=2 --timeout=2m
+        kubectl dr protect namespace/store --yes --wait --timeout 3m",
+    );
     says(
         &terminal.does(
             "kubectl -n dr-plans get secret west -o jsonpath='{.data.kubeconfig}' | base64 -d > plans.kubeconfig
