@@ -1,8 +1,6 @@
 //! The guide to OpenShift, the tutorial and each engine's life, on OpenShift's own control plane. The engines' scenarios check
 //! the data.
 
-use farshore_needs::needs;
-
 use crate::reader::Reader;
 use crate::setup::register_testudo;
 use crate::terminal::{Terminal, says};
@@ -227,7 +225,6 @@ fn uninstall(t: &Terminal) {
     }
 }
 
-#[needs(kubectl)]
 #[test]
 #[ignore = "needs OpenShift's control plane: cargo xtask verify openshift"]
 fn the_guide_installs_all_engines_which_fail_over_and_back_and_are_uninstalled() {
@@ -244,7 +241,6 @@ fn the_guide_installs_all_engines_which_fail_over_and_back_and_are_uninstalled()
 }
 
 /// Ramen's tests need VolSync, which cannot share a lab with Site Recovery.
-#[needs(kubectl)]
 #[test]
 #[ignore = "needs OpenShift's control plane: cargo xtask verify openshift"]
 fn a_namespaces_administrator_protects_tests_and_relocates_with_ramen() {
