@@ -262,7 +262,7 @@ fn a_namespaces_administrator_protects_tests_and_relocates_with_ramen() {
         user_range(&t, "east", "billing-ns"),
         user_range(&t, "west", "billing-ns")
     );
-    team.dr("test drpc/billing --wait", &["Succeeded"]);
+    team.dr("test drpc/billing --wait", &["1 PVC restored"]);
     team.dr("test drpc/billing --cleanup --wait", &[]);
     for site in ["west", "east"] {
         team.dr(
