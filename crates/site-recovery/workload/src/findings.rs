@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_site_recovery_core::placement::{AgentState, UserKind};
 
+use crate::placement::Demotions;
+
 /// Namespace and name of a DRBDResource.
 pub type Key = (String, String);
 
@@ -14,4 +16,6 @@ pub struct Findings {
     pub agents: BTreeMap<String, AgentState>,
     /// The pods and instances that were seen to use the PVCs of each resource.
     pub users: BTreeMap<Key, BTreeSet<(UserKind, String)>>,
+    /// The former primaries whose marks wait.
+    pub demotions: Demotions,
 }

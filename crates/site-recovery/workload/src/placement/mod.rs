@@ -1,6 +1,7 @@
 //! The placement controller: binds this cluster's DRBDResources to nodes, and creates their claims and anchor pods.
 
 mod act;
+mod demotions;
 pub(crate) mod evicted;
 mod eviction;
 mod manifests;
@@ -11,9 +12,11 @@ mod restore;
 mod restore_checks;
 mod users;
 
+pub(crate) use demotions::Demotions;
+pub use demotions::MARK_DELAY;
 pub(crate) use eviction::evict;
 use farshore_common::{CauseKind, Note};
-use farshore_runtime::frame::{Controller, Evidence};
+use farshore_runtime::frame::{Controller, Evidence, lock};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_core::drbd::restore::is_detached;
@@ -79,8 +82,14 @@ async fn reconcile(cx: &Context, resource: DRBDResource) -> Result<Requeue, Reco
     }
     acted?;
     let again = restore::follow(cx, &seen).await?;
-    act::mark(cx, &seen.resource, &decision.marks).await?;
-    let all = [decision.requeue, again, retiring];
+    let mut postponed = None;
+    if !decision.marks.is_empty() {
+        postponed = (lock(&cx.findings).demotions).delay(&seen, decision.marks.keys());
+    }
+    if postponed.is_none() {
+        act::mark(cx, &seen.resource, &decision.marks).await?;
+    }
+    let all = [decision.requeue, again, retiring, postponed];
     Ok(all.into_iter().flatten().min().into())
 }
 

@@ -11,6 +11,7 @@ use farshore_lab::lab::Lab;
 use farshore_lab::objects::name_of;
 use farshore_lab::topology::CLUSTERS;
 use farshore_lab::wait::eventually;
+use farshore_workload::placement::MARK_DELAY;
 use futures::{StreamExt, TryStreamExt, stream};
 use kube::runtime::watcher::Event;
 use serde_json::json;
@@ -51,10 +52,13 @@ pub(super) async fn failovers(
         settle(user.lab).await?;
         let failover = fail_over(user, groups, &label, target, "planned");
         costs.push(Cost::of(user.lab, failover).await?.0);
+        let marks = sleep(MARK_DELAY);
         has_every_write(user, target, vms).await?;
         for group in groups {
             user.group_ready(group).await?;
         }
+        // Otherwise the next failover would find the claims marked as it needs them.
+        marks.await;
     }
     settle(user.lab).await?;
     Ok(costs)

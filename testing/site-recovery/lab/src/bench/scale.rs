@@ -12,6 +12,7 @@ use farshore_lab::objects::{items, text};
 use farshore_lab::profile::Profile;
 use farshore_lab::servers::ServerKind;
 use farshore_lab::wait::TIMEOUT;
+use farshore_workload::placement::MARK_DELAY;
 use futures::future::LocalBoxFuture;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -164,8 +165,10 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale, rounds: usize) -> Result
     let instances = Instances::watch(lab, Some("east"), "west", count);
     let failover = fail_over(user, groups, "planned", "west", "planned");
     let planned = Cost::of(lab, instances.during(failover)).await?;
+    let marks = sleep(MARK_DELAY);
     has_every_write(user, "west", vms).await?;
     all_ready(user, groups).await?;
+    marks.await;
     note_peaks(lab, &mut peak_mib)?;
 
     let mut pairs = Vec::new();
