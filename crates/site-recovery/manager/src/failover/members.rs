@@ -41,12 +41,14 @@ impl Members {
         let (state, is_large) = (status.state, names.len() > LARGE_GROUP);
         let is_starting = matches!(state, Some(PromotingTarget | StartingOnTarget))
             && !conditions::is_true(&status.conditions, TARGET_RUNNING);
+        // An unplanned failover waits for a lost site there, which is no lack of progress.
+        let awaits_source = state == Some(StoppingOnSource) && unplanned::is(seen);
         let progresses = progressed.is_some_and(|at| at.elapsed() < STALLED);
         Self {
             names,
             state,
             is_large_stop: is_large && state == Some(StoppingOnSource) && !unplanned::is(seen),
-            is_large_start: is_large && is_starting && progresses,
+            is_large_start: is_large && (awaits_source || is_starting && progresses),
         }
     }
 

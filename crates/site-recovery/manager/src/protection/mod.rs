@@ -76,6 +76,10 @@ fn pace(hub: &Hub, request: &ProtectionRequest) -> Pace {
         Some(Unprotecting) => PACE.first(1),
         Some(Protected) if is_in_failover() => DURING_FAILOVER,
         Some(Degraded) if is_forced(request) && is_in_failover() => DURING_FAILOVER,
+        // The loss of its site is reported, and its role change follows.
+        Some(Degraded) if hub.is_starting_with_many(meta::name(&request.metadata)) => {
+            DURING_FAILOVER
+        }
         _ => PACE,
     }
 }
@@ -182,10 +186,12 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
     });
     decision.status.migrated = migration != Migration::Open;
     let is_paced = is_building && decision.notes.is_empty();
-    hub.beside(&seen.request)
-        .progress(if is_paced { PROGRESS } else { &[] })
-        .patch_status(&mut metadata, &seen.request.status, &decision.status)
-        .await?;
+    if !role_change::holds_report(hub, &seen.request, &decision) {
+        hub.beside(&seen.request)
+            .progress(if is_paced { PROGRESS } else { &[] })
+            .patch_status(&mut metadata, &seen.request.status, &decision.status)
+            .await?;
+    }
     drop(ports);
     drop(turn);
     drop(removal);

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use farshore_common::{Seen, meta};
 use farshore_runtime::frame::{Evidence, Index};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
+use farshore_site_recovery_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
 use farshore_site_recovery_api::{ProtectionRequest, names};
 use farshore_site_recovery_core::kinds::DRBD_RESOURCE;
-use farshore_site_recovery_core::protection::Side;
 use farshore_site_recovery_core::protection::pair::role_change::{Next, RoleChange};
+use farshore_site_recovery_core::protection::{Decision, Side, Step};
 
 use super::evidence::RESOURCES;
 use crate::hub::{Hub, named};
@@ -61,6 +62,29 @@ pub async fn run(
         }
     }
     Ok(Some(Requeue::After(change.grace)))
+}
+
+/// Whether a decision in a large group gives an order, and its status would only describe the role change anew.
+pub fn holds_report(hub: &Hub, request: &ProtectionRequest, decision: &Decision) -> bool {
+    let gives_order = |step: &Step| matches!(step, Step::PatchResource { .. });
+    let informs = |step: &Step| matches!(step, Step::ReportDrbdVolume { .. });
+    let (Some(old), new) = (&request.status, &decision.status) else {
+        return false;
+    };
+    let rest = |status: &ProtectionRequestStatus| ProtectionRequestStatus {
+        conditions: Vec::new(),
+        ..status.clone()
+    };
+    old.phase == Some(ProtectionPhase::FailingOver)
+        && hub.is_starting_with_many(meta::name(&request.metadata))
+        && hub.failed_steps().is_none()
+        && decision.notes.is_empty()
+        && decision.steps.iter().any(gives_order)
+        && decision
+            .steps
+            .iter()
+            .all(|it| gives_order(it) || informs(it))
+        && rest(old) == rest(new)
 }
 
 fn side(resource: Seen<Listed>) -> Side {
