@@ -97,8 +97,8 @@ fn install(t: &Terminal) {
     t.does(COREOS);
     let mut page = Reader::of(t, &["docs/install/openshift.md"]);
     page.follow("check --pre", &["namespace openshift-adp", " 0 failed"]);
-    page.follow("--module-loader", &["zone metro of east and west created"]);
-    register_testudo(t, &page.follow("install ramen", &[]));
+    let printed = page.follow("--module-loader", &["zone metro of east and west created"]);
+    register_testudo(t, &printed);
     t.does(
         "kubectl dr install ramen --site east --site west -f .farshore/ramen-values.yaml
         kubectl apply -f examples/ramen/1-policy.yaml",
