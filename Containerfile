@@ -33,7 +33,7 @@ COPY --from=build /farshore-operator /gather /
 
 FROM ${BASE} AS base
 # For kubeconfigs that name no authority.
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates && apt-get clean && rm -rf /var/lib/apt/lists/*
 COPY LICENSE /licenses/LICENSE
 LABEL org.opencontainers.image.licenses=Apache-2.0
 
@@ -91,7 +91,7 @@ RUN set -e; \
         . /etc/os-release; echo "deb $DRBD_REPOSITORY $VERSION_CODENAME misc" >/etc/apt/sources.list.d/linbit.list; \
     fi; \
     apt-get update; apt-get install -y --no-install-recommends drbd-utils e2fsprogs kmod ktls-utils mount nftables util-linux; \
-    rm -rf /var/lib/apt/lists/*; \
+    apt-get clean; rm -rf /var/lib/apt/lists/*; \
     found=$(drbdadm --version | sed -n 's/^DRBDADM_VERSION=//p'); \
     dpkg --compare-versions "${found:-0}" ge "$OLDEST_DRBD_UTILS" || { \
         echo "The sources have drbd-utils $found, and TLS needs $OLDEST_DRBD_UTILS or later. Check DRBD_REPOSITORY." >&2; exit 1; }
@@ -110,7 +110,7 @@ ENTRYPOINT ["sleep", "infinity"]
 # `oc adm must-gather` starts /usr/bin/gather from bash, guards the disk with ps and pkill, and fetches /must-gather with
 # rsync or tar. It waits ten minutes, in which both the hub and the workload clusters must be read.
 FROM base AS must-gather
-RUN apt-get update && apt-get install -y --no-install-recommends procps rsync && rm -rf /var/lib/apt/lists/* \
+RUN apt-get update && apt-get install -y --no-install-recommends procps rsync && apt-get clean && rm -rf /var/lib/apt/lists/* \
     && install -d -o 65532 -g 0 -m 0770 /must-gather
 COPY --from=programs /gather /usr/bin/gather
 ENV GATHER_DEST_DIR=/must-gather GATHER_TIMEOUT=4m
