@@ -168,3 +168,50 @@ spec:
   policyName: site-recovery-reach
   validationActions:
   - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: site-recovery-olm
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - siterecovery.trilio.io
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      resources:
+      - protectionzones
+    - apiGroups:
+      - siterecovery.trilio.io
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      - UPDATE
+      - DELETE
+      resources:
+      - drbdresources
+      - protectiongroups
+  validations:
+  - expression: >-
+      (request.resource.resource == 'protectiongroups' && [object, oldObject].all(o,
+      o == null || !has(o.metadata.labels) || !('siterecovery.trilio.io/mirror' in
+      o.metadata.labels))) ||
+      authorizer.group(request.resource.group).resource(request.resource.resource).subresource('status').namespace(request.namespace).check('patch').allowed() || authorizer.group(request.resource.group).resource(request.resource.resource).check('delete').allowed()
+    message: >-
+      the roles admin and edit do not cover zones, DRBDResources and the mirrors of
+      groups. To create a zone, you need the role site-recovery-zone-admin
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: site-recovery-olm
+spec:
+  policyName: site-recovery-olm
+  validationActions:
+  - Deny
