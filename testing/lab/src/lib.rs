@@ -10,6 +10,7 @@ pub mod faults;
 pub mod fence;
 pub mod lab;
 pub mod logs;
+mod manifests;
 pub mod notify;
 pub mod objects;
 pub mod platform;

@@ -54,3 +54,12 @@ pub(crate) fn pulled<'a>(cluster: &str, image: &'a str) -> Option<&'a str> {
     }
     Some(image)
 }
+
+/// The block of users of a cluster's next namespace on OpenShift. Real clusters have had different numbers of namespaces.
+pub(crate) fn first_block(cluster: &str) -> u64 {
+    match cluster {
+        "east" => 68,
+        "west" => 91,
+        _ => 50,
+    }
+}

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_site_recovery_core::placement::{AgentState, UserKind};
 
-use crate::placement::Demotions;
+use crate::demotions::Demotions;
 
 /// Namespace and name of a DRBDResource.
 pub type Key = (String, String);

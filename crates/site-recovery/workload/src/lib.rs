@@ -3,6 +3,7 @@
 
 pub mod admission;
 mod context;
+mod demotions;
 mod findings;
 pub mod group;
 mod indexes;
@@ -11,6 +12,7 @@ pub mod placement;
 mod points;
 
 pub use context::{Config, Context};
+pub use demotions::MARK_DELAY;
 use farshore_runtime::{Process, ProcessError, beside, frame, leader};
 use futures::future::BoxFuture;
 

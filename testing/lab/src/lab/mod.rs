@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::bandwidth::Bandwidth;
 use crate::faults::Faults;
+pub use crate::manifests::{apply, documents};
 use crate::objects::Objects;
 use crate::platform::Platform;
 use crate::pod_network::{PodNetwork, Routing};
@@ -32,7 +33,7 @@ use crate::simulators::{Addresses, Sim, Timings, kubelet, openshift};
 use crate::storage::Storage;
 use crate::topology::{CLUSTERS, node_names};
 use crate::wire::{Endpoint, Wire};
-pub use install::{STORE_ACCESS_KEY, apply, documents, namespace, secret};
+pub use install::{STORE_ACCESS_KEY, namespace, secret};
 
 /// An engine's part of a lab: its simulators follow the lab's faults, and are recorded with it.
 pub trait Plugin: Send + Sync {

@@ -11,7 +11,7 @@ use kube::Client;
 use kube::api::{ApiResource, GroupVersionKind};
 use serde_json::{Value, json};
 
-use crate::lab::{apply, documents};
+use crate::manifests::{apply, documents};
 use crate::objects::{Objects, annotation};
 
 const PEERS: &str = "FARSHORE_PEERS";

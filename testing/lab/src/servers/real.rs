@@ -14,7 +14,7 @@ use super::relay::Relay;
 use super::{audit, pool};
 use crate::platform::Platform;
 use crate::pod_network::Proxy;
-use crate::simulators::openshift::first_block;
+use crate::topology::first_block;
 
 /// One running control plane with its road. Dropping it ends both.
 pub struct RealServer {

@@ -44,6 +44,7 @@ use crate::processes::{Host, Processes};
 use crate::profile::Profile;
 use crate::storage::Storage;
 
+pub use crate::manifests::MANAGER;
 pub use addresses::Addresses;
 pub use nodes::SCHEDULABLE;
 
@@ -53,8 +54,6 @@ pub const PROVISIONER: &str = "lab.farshore.io";
 const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 /// Label with the hash of the template that a pod was made from.
 const TEMPLATE_HASH: &str = "pod-template-hash";
-/// Field manager and user of the simulators.
-pub const MANAGER: &str = "lab";
 
 /// How long things take in the lab.
 #[derive(Clone, Debug)]

@@ -11,6 +11,7 @@ use kube::api::DynamicObject;
 use serde_json::json;
 
 use super::{Requeue, Sim, absent_is_fine, drive};
+use crate::topology::first_block;
 
 /// The SecurityContextConstraints with their CRD, and who may use them.
 pub(crate) const MANIFESTS: &str = include_str!("openshift.yaml");
@@ -23,15 +24,6 @@ const LEVEL: &str = "openshift.io/sa.scc.mcs";
 const FIRST_USER: u64 = 1_000_000_000;
 const BLOCK_SIZE: u64 = 10_000;
 const LEVELS_PER_BLOCK: u64 = 5;
-
-/// The block of a cluster's next namespace. Real clusters have had different numbers of namespaces.
-pub(crate) fn first_block(cluster: &str) -> u64 {
-    match cluster {
-        "east" => 68,
-        "west" => 91,
-        _ => 50,
-    }
-}
 
 /// Starts the controller.
 pub(crate) fn start(sim: &Arc<Sim>) {

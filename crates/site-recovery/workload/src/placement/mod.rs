@@ -1,7 +1,6 @@
 //! The placement controller: binds this cluster's DRBDResources to nodes, and creates their claims and anchor pods.
 
 mod act;
-mod demotions;
 pub(crate) mod evicted;
 mod eviction;
 mod manifests;
@@ -12,8 +11,6 @@ mod restore;
 mod restore_checks;
 mod users;
 
-pub(crate) use demotions::Demotions;
-pub use demotions::MARK_DELAY;
 pub(crate) use eviction::evict;
 use farshore_common::{CauseKind, Note};
 use farshore_runtime::frame::{Controller, Evidence, lock};

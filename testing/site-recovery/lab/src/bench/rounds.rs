@@ -11,7 +11,7 @@ use farshore_lab::lab::Lab;
 use farshore_lab::objects::name_of;
 use farshore_lab::topology::CLUSTERS;
 use farshore_lab::wait::eventually;
-use farshore_workload::placement::MARK_DELAY;
+use farshore_workload::MARK_DELAY;
 use futures::{StreamExt, TryStreamExt, stream};
 use kube::runtime::watcher::Event;
 use serde_json::json;

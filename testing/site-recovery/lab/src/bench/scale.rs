@@ -12,7 +12,7 @@ use farshore_lab::objects::{items, text};
 use farshore_lab::profile::Profile;
 use farshore_lab::servers::ServerKind;
 use farshore_lab::wait::TIMEOUT;
-use farshore_workload::placement::MARK_DELAY;
+use farshore_workload::MARK_DELAY;
 use futures::future::LocalBoxFuture;
 use serde_json::{Value, json};
 use tokio::time::sleep;

@@ -11,8 +11,6 @@ use farshore_site_recovery_core::placement::Observed;
 use kube::ResourceExt;
 use tokio::time::Instant;
 
-use crate::findings::Key;
-
 /// How long the mark of a former primary waits after the demotion of many.
 pub const MARK_DELAY: Duration = Duration::from_secs(30);
 /// So many within [`WINDOW`] are marked at once.
@@ -23,12 +21,13 @@ const WINDOW: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub struct Demotions {
     latest: VecDeque<Instant>,
-    waiting: BTreeMap<Key, Instant>,
+    /// By the namespace and name of the DRBDResource.
+    waiting: BTreeMap<(String, String), Instant>,
 }
 
 impl Demotions {
     /// How long the marks of these claims still wait.
-    pub(super) fn delay<'a>(
+    pub fn delay<'a>(
         &mut self,
         seen: &Observed,
         mut marked: impl Iterator<Item = &'a String>,
@@ -48,7 +47,7 @@ impl Demotions {
         is_demotion.then(|| self.delay_of(key))?
     }
 
-    fn delay_of(&mut self, key: Key) -> Option<Duration> {
+    fn delay_of(&mut self, key: (String, String)) -> Option<Duration> {
         let now = Instant::now();
         if let Some(until) = self.waiting.get(&key) {
             if now < *until {
