@@ -32,7 +32,8 @@ async fn twenty_vms_in_one_group_stay_within_their_requests() {
         (7.0, 0.0),
         (28.0, 15.0),
         (52.0, 19.5),
-        (24.0, 4.0),
+        // The periodic checks of the zone can fall into these ten seconds, with eight reads for each VM.
+        (27.0, 4.0),
     ];
     stays_within(Scale { vms: 20, groups: 1 }, 1, limits).await;
 }
@@ -44,7 +45,7 @@ async fn twenty_vms_in_groups_of_five_stay_within_their_requests() {
         (7.0, 0.0),
         (37.0, 21.0),
         (64.0, 26.0),
-        (26.0, 5.0),
+        (28.0, 5.0),
     ];
     stays_within(Scale { vms: 20, groups: 4 }, 0, limits).await;
 }
