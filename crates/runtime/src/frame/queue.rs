@@ -42,11 +42,11 @@ impl Pace {
     /// in batches, at an interval that grows with it: otherwise the work would grow with the square of its size. The last
     /// batch, which the next step waits for, is taken almost at once.
     pub fn of_group(members: usize) -> Self {
-        let millis = u32::try_from(members).unwrap_or(u32::MAX).clamp(500, 2000);
-        let interval = Duration::from_millis(millis.into());
+        let size = u32::try_from(members).unwrap_or(u32::MAX).clamp(250, 2000);
+        let millis = size.max(500);
         Self {
-            quiet: Some(interval / 10),
-            ..Self::bursts(10_000 / millis, interval)
+            quiet: Some(Duration::from_millis(millis.into()) / 10),
+            ..Self::bursts(10_000 / millis, Duration::from_millis(2) * size)
         }
     }
 
@@ -261,7 +261,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_flood_of_changes_is_taken_in_batches_and_its_end_at_once() {
-        assert_eq!(runs(0..=45).await, [0, 1, 2, 3, 4, 5, 20, 40, 47]);
+        assert_eq!(runs(0..=45).await, [0, 1, 2, 3, 4, 5, 40, 47]);
     }
 
     #[tokio::test(start_paused = true)]
