@@ -34,6 +34,8 @@ pub(super) struct Hook {
     equivalent: bool,
     review_versions: Vec<String>,
     rules: Vec<Value>,
+    /// What any of the rules names: resources, each with its subresource.
+    resources: Vec<(String, String)>,
     namespaces: Result<Labels, String>,
     objects: Result<Labels, String>,
     conditions: Vec<Value>,
@@ -80,6 +82,11 @@ fn list(value: &Value, field: &str) -> Vec<Value> {
     list.cloned().unwrap_or_default()
 }
 
+/// The resource and the subresource in a word of a rule.
+fn split(word: &str) -> (&str, &str) {
+    word.split_once('/').unwrap_or((word, ""))
+}
+
 /// A selector; an absent one selects everything.
 fn selector(hook: &Value, field: &str) -> Result<Labels, String> {
     match hook.get(field).filter(|s| !s.is_null()) {
@@ -92,7 +99,14 @@ impl Hook {
     pub fn read(hook: &Value) -> Self {
         let text = |field: &str| hook.get(field).and_then(Value::as_str).unwrap_or("");
         let versions = list(hook, "admissionReviewVersions");
+        let rules = list(hook, "rules");
+        let words = rules.iter().flat_map(|rule| list(rule, "resources"));
+        let resources = words.filter_map(|word| {
+            let (resource, sub) = split(word.as_str()?);
+            Some((resource.to_owned(), sub.to_owned()))
+        });
         Self {
+            resources: resources.collect(),
             name: text("name").to_owned(),
             client: hook.get("clientConfig").cloned().unwrap_or_default(),
             timeout: Duration::from_secs(hook["timeoutSeconds"].as_u64().unwrap_or(10)),
@@ -105,7 +119,7 @@ impl Hook {
                 .filter_map(Value::as_str)
                 .map(str::to_owned)
                 .collect(),
-            rules: list(hook, "rules"),
+            rules,
             namespaces: selector(hook, "namespaceSelector"),
             objects: selector(hook, "objectSelector"),
             conditions: list(hook, "matchConditions"),
@@ -130,6 +144,10 @@ impl Attributes<'_> {
         object: Option<&Value>,
         old: Option<&Value>,
     ) -> ApiResult<Option<Invocation>> {
+        // Every write is held against every webhook, and most are for other resources.
+        if !(hook.resources.iter()).any(|(resource, sub)| self.is_for(resource, sub)) {
+            return Ok(None);
+        }
         let namespace = self.namespace_selected(hook, object);
         if matches!(namespace, Ok(false)) || !object_selected(hook, object, old)? {
             return Ok(None);
@@ -236,6 +254,11 @@ impl Attributes<'_> {
         None
     }
 
+    fn is_for(&self, resource: &str, sub: &str) -> bool {
+        (resource == "*" || resource == self.resource.plural)
+            && (sub == "*" || sub == self.admission.subresource)
+    }
+
     fn matches(&self, rule: &Value, group: &str, version: &str) -> bool {
         let words = |field: &str| {
             rule.get(field)
@@ -252,9 +275,8 @@ impl Attributes<'_> {
             Some(_) => false,
         };
         let resource = words("resources").filter_map(Value::as_str).any(|word| {
-            let (resource, sub) = word.split_once('/').unwrap_or((word, ""));
-            (resource == "*" || resource == self.resource.plural)
-                && (sub == "*" || sub == self.admission.subresource)
+            let (resource, sub) = split(word);
+            self.is_for(resource, sub)
         });
         // Rules of policies can name objects.
         let named = words("resourceNames").next().is_none() || lists("resourceNames", self.name);
