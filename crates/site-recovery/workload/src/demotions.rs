@@ -1,7 +1,7 @@
 //! Postpones the marks of former primaries when many are due at once. Their VMs are starting on the other site, and a claim that
 //! still counts as a primary's is only kept more carefully.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use farshore_common::storage::mark::Role as LastRole;
@@ -11,7 +11,7 @@ use farshore_site_recovery_core::placement::Observed;
 use kube::ResourceExt;
 use tokio::time::Instant;
 
-/// How long the mark of a former primary waits after the demotion of many.
+/// How long the mark of a former primary waits after the last of many demotions.
 pub const MARK_DELAY: Duration = Duration::from_secs(30);
 /// So many within [`WINDOW`] are marked at once.
 const FEW: usize = 16;
@@ -22,7 +22,8 @@ const WINDOW: Duration = Duration::from_secs(5);
 pub struct Demotions {
     latest: VecDeque<Instant>,
     /// By the namespace and name of the DRBDResource.
-    waiting: BTreeMap<(String, String), Instant>,
+    waiting: BTreeSet<(String, String)>,
+    until: Option<Instant>,
 }
 
 impl Demotions {
@@ -49,9 +50,10 @@ impl Demotions {
 
     fn delay_of(&mut self, key: (String, String)) -> Option<Duration> {
         let now = Instant::now();
-        if let Some(until) = self.waiting.get(&key) {
-            if now < *until {
-                return Some(*until - now);
+        let rest = self.until.map_or(Duration::ZERO, |until| until - now);
+        if self.waiting.contains(&key) {
+            if !rest.is_zero() {
+                return Some(rest);
             }
             self.waiting.remove(&key);
             return None;
@@ -59,11 +61,14 @@ impl Demotions {
         self.latest.push_back(now);
         let earlier = (self.latest.len() > FEW).then(|| self.latest.pop_front())??;
         if now - earlier >= WINDOW {
-            // Those that were promoted again, or deleted.
-            self.waiting.retain(|_, until| now < *until + MARK_DELAY);
             return None;
         }
-        self.waiting.insert(key, now + MARK_DELAY);
+        if self.until.is_some_and(|until| now > until + MARK_DELAY) {
+            // These were promoted again, or deleted.
+            self.waiting.clear();
+        }
+        self.waiting.insert(key);
+        self.until = Some(now + MARK_DELAY);
         Some(MARK_DELAY)
     }
 }
@@ -85,5 +90,18 @@ mod tests {
         assert_eq!(delay(FEW), Some(MARK_DELAY - WINDOW));
         advance(MARK_DELAY - WINDOW).await;
         assert!((FEW..100).all(|n| delay(n).is_none()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn marks_wait_while_the_demotions_go_on() {
+        let mut all = Demotions::default();
+        let mut delay = |n: usize| all.delay_of(("shop".into(), n.to_string()));
+        for n in 0..1000 {
+            delay(n);
+            advance(Duration::from_millis(100)).await;
+        }
+        assert!(delay(FEW).is_some());
+        advance(MARK_DELAY).await;
+        assert_eq!(delay(FEW), None);
     }
 }
