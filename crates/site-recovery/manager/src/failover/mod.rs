@@ -245,7 +245,7 @@ async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue,
     }
     let acted = tokio::select! {
         biased;
-        acted = act::act(hub, &seen, &metadata, &decision.steps) => acted,
+        acted = Box::pin(act::act(hub, &seen, &metadata, &decision.steps)) => acted,
         never = members.keep_noted(hub) => match never {},
     };
     hub.record_steps(&acted);
