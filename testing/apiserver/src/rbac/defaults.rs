@@ -92,7 +92,32 @@ fn build_default_objects() -> Vec<Value> {
         ),
     ];
     objects.extend(parts);
+    objects.extend(controller(
+        "generic-garbage-collector",
+        json!([
+            {"verbs": ["delete", "get", "list", "patch", "update", "watch"], "apiGroups": ["*"], "resources": ["*"]},
+            {"verbs": ["create", "patch", "update"], "apiGroups": ["", "events.k8s.io"], "resources": ["events"]},
+        ]),
+    ));
+    objects.extend(controller(
+        "namespace-controller",
+        json!([
+            {"verbs": ["delete", "get", "list", "watch"], "apiGroups": [""], "resources": ["namespaces"]},
+            {"verbs": ["update"], "apiGroups": [""], "resources": ["namespaces/finalize", "namespaces/status"]},
+            {"verbs": ["delete", "deletecollection", "get", "list", "watch"], "apiGroups": ["*"], "resources": ["*"]},
+        ]),
+    ));
     objects
+}
+
+/// The role and the binding of a controller of the server. It is never authorized itself, but an admission policy may
+/// ask what it is allowed.
+fn controller(account: &str, rules: Value) -> [Value; 2] {
+    let name = format!("system:controller:{account}");
+    let mut binding = cluster_role_binding(&name, &[]);
+    binding["subjects"] =
+        json!([{"kind": "ServiceAccount", "name": account, "namespace": "kube-system"}]);
+    [cluster_role(&name, rules, &[]), binding]
 }
 
 const READ: [&str; 3] = ["get", "list", "watch"];
