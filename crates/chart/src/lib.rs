@@ -26,6 +26,9 @@ pub const WORKLOAD_CONTROL_PLANE: &str = "site-recovery-workload-control-plane";
 /// Installed on the hub by its operator: the web console.
 pub const CONSOLE: &str = "site-recovery-console";
 
+/// Is `true` in the environment of a zone controller that applies its admission policies itself, as it does under OLM.
+pub const APPLY_POLICIES: &str = "APPLY_ADMISSION_POLICIES";
+
 /// What the administrator of a workload cluster applies so that it can keep recovery points.
 pub const ZONE_POINTS_ACCESS: &str = include_str!("../charts/zone-points-access.yaml");
 
@@ -38,6 +41,12 @@ struct Embedded;
 pub fn zone_access() -> Result<Vec<Value>, ChartError> {
     let text = include_str!("../charts/zone-access.yaml");
     render::documents(text).map_err(|why| unusable("zone-access", "zone-access.yaml", &why))
+}
+
+/// The admission policy that takes back what OLM grants to the users of every namespace, with its binding.
+pub fn olm_policy() -> Result<Vec<Value>, ChartError> {
+    let text = include_str!("../charts/olm-policy.yaml");
+    render::documents(text).map_err(|why| unusable("olm-policy", "olm-policy.yaml", &why))
 }
 
 /// A chart: its metadata, its default values and its templates.

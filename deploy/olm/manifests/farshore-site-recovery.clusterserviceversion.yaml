@@ -403,6 +403,18 @@ spec:
           verbs:
           - create
           - patch
+        - apiGroups:
+          - admissionregistration.k8s.io
+          resourceNames:
+          - site-recovery-force
+          - site-recovery-olm
+          - site-recovery-reach
+          resources:
+          - validatingadmissionpolicies
+          - validatingadmissionpolicybindings
+          verbs:
+          - create
+          - patch
         serviceAccountName: protectionzone-controller
       deployments:
       - label:
@@ -457,6 +469,8 @@ spec:
                     runbookBaseURL: "docs"
                 - name: METRICS_ADDRESS
                   value: 0.0.0.0:8080
+                - name: APPLY_ADMISSION_POLICIES
+                  value: "true"
                 image: registry.example/farshore/protectionzone:0.4.0
                 imagePullPolicy: IfNotPresent
                 livenessProbe:

@@ -1,11 +1,11 @@
 //! The generated files of an installation: the chart's CRDs from the API types, plain manifests and the OLM bundle from
 //! the chart.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 use anyhow::{Context, bail};
-use farshore_chart::{CONSOLE, PROTECTIONZONE_CONTROLLER, Release};
+use farshore_chart::{APPLY_POLICIES, CONSOLE, PROTECTIONZONE_CONTROLLER, Release, olm_policy};
 use serde_json::{Value, json};
 
 use crate::reach;
@@ -146,7 +146,7 @@ pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
             }
             // OLM makes these itself.
             "ServiceAccount" | "ClusterRoleBinding" => {}
-            // A bundle cannot hold these.
+            // A bundle cannot hold these, so its controller applies them.
             "ValidatingAdmissionPolicy" | "ValidatingAdmissionPolicyBinding" => policy.push(object),
             other => bail!(
                 "the chart has a {other}: give it a place in the OLM bundle, in xtask/generate/src/manifests.rs"
@@ -157,6 +157,7 @@ pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
     files.insert("deploy/console-openshift.yaml".into(), yaml(entrance)?);
     let for_olm = olm_policy()?;
     policy.extend(&for_olm);
+    let_controller_apply(&policy, &mut install)?;
     files.insert("deploy/force-policy.yaml".into(), yaml(policy)?);
     files.insert(
         format!("deploy/olm/manifests/{PACKAGE}.clusterserviceversion.yaml"),
@@ -169,10 +170,27 @@ pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
     Ok(files)
 }
 
-/// The admission policy that takes back what OLM grants to the users of every namespace, with its binding.
-pub fn olm_policy() -> anyhow::Result<Vec<Value>> {
-    serde_saphyr::from_multiple(include_str!("../olm-policy.yaml"))
-        .context("reading olm-policy.yaml")
+/// Tells the bundle's zone controller to apply these admission policies, and permits it no others.
+fn let_controller_apply(policies: &[&Value], install: &mut Value) -> anyhow::Result<()> {
+    let names = BTreeSet::from_iter(policies.iter().copied().map(name));
+    let rule = json!({
+        "apiGroups": ["admissionregistration.k8s.io"],
+        "resources": ["validatingadmissionpolicies", "validatingadmissionpolicybindings"],
+        "resourceNames": names,
+        "verbs": ["create", "patch"],
+    });
+    let variable = json!({"name": APPLY_POLICIES, "value": "true"});
+    // The controller's Deployment comes before the console's.
+    let environment = "/deployments/0/spec/template/spec/containers/0/env";
+    for (place, item) in [
+        ("/clusterPermissions/0/rules", rule),
+        (environment, variable),
+    ] {
+        let list = install.pointer_mut(place).and_then(Value::as_array_mut);
+        list.with_context(|| format!("the bundle has no {place}"))?
+            .push(item);
+    }
+    Ok(())
 }
 
 /// What OLM wants both in the bundle's metadata and as labels of its image.

@@ -2,6 +2,7 @@
 //! clusters. What is to be done is decided in `farshore_site_recovery_core::zone`; here it is looked at and
 //! carried out.
 
+mod admission;
 mod agents;
 mod certificate;
 mod claim;
@@ -45,6 +46,8 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
 
 async fn body(process: Process) -> Result<(), ProcessError> {
     let zones = Zones::new(&process)?;
+    // Before the election, which can take a while: OLM grants its roles as soon as the pod is ready.
+    Box::pin(admission::apply_if_asked(&process, &zones.home())).await?;
     let metrics = farshore_runtime::serve::metrics(&zones, metrics::metrics(&zones));
     // On the heap: it is large, and moved.
     let led = Box::pin(leader::lead(&process, CONTROLLER_LEASE, async {

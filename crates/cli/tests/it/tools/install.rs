@@ -19,16 +19,7 @@ fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() 
             "docs/install/uninstall.md#Uninstall Site Recovery",
         ],
     );
-    let [
-        registry,
-        install,
-        zone,
-        access,
-        upgrade,
-        uninstall,
-        plain,
-        policy,
-    ] = [
+    let [registry, install, zone, access, upgrade, uninstall, plain] = [
         "export REGISTRY",
         "helm install",
         "zone create",
@@ -36,7 +27,6 @@ fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() 
         "helm upgrade",
         "dr uninstall",
         "deploy/site-recovery.yaml",
-        "force-policy.yaml",
     ]
     .map(|words| pages.take(words));
     // The first two need podman. `runbook` runs the third.
@@ -93,7 +83,7 @@ fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() 
         ));
         assert_eq!(left, "", "{cluster}");
     }
-    for block in [&plain, &policy, &zone] {
+    for block in [&plain, &zone] {
         does(block);
     }
 

@@ -6,6 +6,7 @@ mod certificates;
 mod claims;
 mod contracts;
 mod hand_over;
+mod olm;
 mod probes;
 mod rbac;
 mod releases;

@@ -106,13 +106,19 @@ impl World {
 
     /// Starts the zone controller with this token on the hub.
     pub fn start(&self, token: &str) {
+        let process = self.process(token);
+        tokio::spawn(async move { farshore_zone::run(process).await.unwrap() });
+    }
+
+    /// The zone controller with this token on the hub, before it is started.
+    pub fn process(&self, token: &str) -> Process {
         let start = "2026-01-01T00:00:00Z".parse().unwrap();
         let servers = self.servers.clone();
         let factory = move |url: &str, token: Option<&str>| {
             let server = servers.get(url.strip_prefix("https://")?)?;
             Some(Client::new(server.service(token), "default"))
         };
-        let process = Process {
+        Process {
             name: "protectionzone".into(),
             identity: "protectionzone-controller-0".into(),
             namespace: "site-recovery-system".into(),
@@ -134,8 +140,7 @@ impl World {
             metrics: Default::default(),
             clock: Clock::virtual_from(start),
             shutdown: self.shutdown.clone(),
-        };
-        tokio::spawn(async move { farshore_zone::run(process).await.unwrap() });
+        }
     }
 
     /// Creates an object from its manifest.

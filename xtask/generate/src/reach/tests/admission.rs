@@ -2,13 +2,12 @@
 //! so that an object needs only the field in question.
 
 use farshore_apiserver::{ApiServer, Options};
-use farshore_chart::{PROTECTIONZONE_CONTROLLER, Release, overlay};
+use farshore_chart::{PROTECTIONZONE_CONTROLLER, Release, olm_policy, overlay};
 use farshore_site_recovery_api::meta::labels::MIRROR;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams};
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use crate::manifests::olm_policy;
 use crate::reach::policy::{REQUESTED_BY, REQUESTED_GENERATION, REQUESTER_CHECKED};
 use crate::reach::table::{
     Check, Name, Namespace, Permission, Requester, Segment, Table, plural_and_group,

@@ -1,3 +1,4 @@
+# Under OLM, the zone controller applies this.
 # OLM adds the kinds of a bundle to the roles `admin` and `edit`, so every namespace's users could write these:
 # - a zone, for which the controller creates a cluster-wide webhook that is served from the zone's namespace;
 # - if the hub is also a site, a DRBDResource or a group's mirror, which direct the node agents and start and stop VMs.
