@@ -29,6 +29,8 @@ pub struct Package {
     pub api: &'static str,
     /// Its CRDs, as a list.
     pub crds: fn() -> Value,
+    /// The Secrets that an operator creates in the release's namespace, and that nothing owns.
+    pub generated_secrets: &'static [&'static str],
 }
 
 /// Ramen's operator on a site.
@@ -39,6 +41,7 @@ pub const RAMEN_SITE: Package = Package {
     label: "ramen-dr-cluster",
     api: ramen::API_VERSION,
     crds: || json!(ramen::crds::cluster()),
+    generated_secrets: &[ramen::volsync::KEY_SECRET],
 };
 
 impl Component {
@@ -82,6 +85,7 @@ impl Component {
                 label: components::PROTECTIONZONE_CONTROLLER,
                 api: "siterecovery.trilio.io/v1alpha1",
                 crds: || json!(farshore_site_recovery_api::crds::all()),
+                generated_secrets: &[],
             },
             Self::Testudo => Package {
                 chart: "testudo-operator",
@@ -90,6 +94,7 @@ impl Component {
                 label: "testudo-operator",
                 api: testudo::API_VERSION,
                 crds: || json!(testudo::crds::all()),
+                generated_secrets: &[],
             },
             Self::Ramen => Package {
                 chart: "ramen-hub",
@@ -104,6 +109,7 @@ impl Component {
                 label: farshore_plan_api::OPERATOR,
                 api: "farshore.io/v1alpha1",
                 crds: || json!(farshore_plan_api::crds()),
+                generated_secrets: &[farshore_plan_api::WEBHOOK_SECRET],
             },
             Self::Console => Package {
                 chart: farshore_chart::CONSOLE,
@@ -112,6 +118,7 @@ impl Component {
                 label: "console",
                 api: "",
                 crds: || json!([]),
+                generated_secrets: &[],
             },
         }
     }

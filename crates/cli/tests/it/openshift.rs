@@ -214,15 +214,31 @@ fn uninstall(t: &Terminal) {
         kubectl dr uninstall --site east --site west --yes
         kubectl --context east -n database wait --for=condition=Ready vm/db01 --timeout=5m",
     );
+    says(
+        &nothing_of_ours_is_left(t),
+        &["deployment.apps/web", "deployment.apps/velero"],
+    );
+}
+
+/// Returns what is left.
+fn nothing_of_ours_is_left(t: &Terminal) -> String {
     let left = t.does(
         "for cluster in hub east west; do
-          kubectl --context $cluster get -A -o name deployments,daemonsets,clusterroles,clusterrolebindings,crds
-        done",
+          kubectl --context $cluster get -A -o name namespaces,secrets,configmaps,deployments,daemonsets,clusterroles,clusterrolebindings,crds
+        done
+        kubectl get -A -o name manifestworks",
     );
-    says(&left, &["deployment.apps/web", "deployment.apps/velero"]);
-    for gone in ["site-recovery", "trilio", "testudo", "ramen", "farshore"] {
-        assert!(!left.contains(gone), "{gone}: {left}");
-    }
+    let ours = [
+        "site-recovery",
+        "trilio",
+        "testudo",
+        "ramen",
+        "farshore",
+        "plan-operator",
+    ];
+    let is_ours = |line: &&str| ours.iter().any(|word| line.contains(word));
+    assert_eq!(Vec::from_iter(left.lines().filter(is_ours)), [""; 0]);
+    left
 }
 
 #[test]
@@ -272,5 +288,7 @@ fn a_namespaces_administrator_protects_tests_and_relocates_with_ramen() {
         team.dr(protected, &[]);
     }
     team.dr("unprotect drpc/billing --yes --wait", &["Deleted"]);
+    t.does("kubectl dr uninstall --site east --site west --yes");
+    nothing_of_ours_is_left(&t);
     assert!(t.close());
 }

@@ -278,6 +278,14 @@ fn an_uninstallation_leaves_only_workloads_data_and_what_it_names(terminal: &Ter
         kubectl dr points pg/shop --every 1h --keep 1d --yes
         kubectl dr points pg/shop --now --wait",
     );
+    // The operators create these only on real API servers, with VolSync, and for a volume that is not copied.
+    terminal.does(
+        "ensure() { kubectl $1 get $2 $3 || kubectl $1 create $2 $4 $3; }
+        ensure '-n farshore-system' secret plan-operator-webhook generic
+        ensure '-n ramen-system' secret ramen-volsync-key generic
+        ensure '--context west -n ramen-system' secret ramen-volsync-key generic
+        ensure '--context east -n velero' configmap testudo-volume-policy",
+    );
     let before = versions(terminal);
     let preview = page.take("--dry-run");
     let refused = terminal.exits(4, &format!("exec 2>&1\n{preview}"));
@@ -319,7 +327,7 @@ fn an_uninstallation_leaves_only_workloads_data_and_what_it_names(terminal: &Ter
 
     let left = terminal.does(
         "for cluster in hub east west; do kubectl --context $cluster get -A -o name \
-          secrets,serviceaccounts,deployments,daemonsets,clusterroles,clusterrolebindings,crds,validatingwebhookconfigurations,mutatingwebhookconfigurations,validatingadmissionpolicies
+          secrets,configmaps,serviceaccounts,deployments,daemonsets,clusterroles,clusterrolebindings,crds,validatingwebhookconfigurations,mutatingwebhookconfigurations,validatingadmissionpolicies
         done",
     );
     for gone in [
@@ -328,6 +336,7 @@ fn an_uninstallation_leaves_only_workloads_data_and_what_it_names(terminal: &Ter
         "testudo",
         "ramen",
         "farshore",
+        "plan-operator",
         "kubeconfig",
         "token",
         "s3",

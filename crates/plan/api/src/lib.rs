@@ -20,6 +20,8 @@ pub const GROUP: &str = "farshore.io";
 pub const IMAGE: &str = "farshore/plan-operator";
 /// The operator's chart, and the name of its Deployment, ServiceAccount, Service and Lease.
 pub const OPERATOR: &str = "plan-operator";
+/// The Secret with the webhooks' certificate, which the operator creates in its namespace.
+pub const WEBHOOK_SECRET: &str = "plan-operator-webhook";
 /// The operator's usual namespace.
 pub const NAMESPACE: &str = "farshore-system";
 /// The namespace on a site that has the plans' ServiceAccount and their copies.

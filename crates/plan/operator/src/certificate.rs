@@ -9,7 +9,7 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use farshore_common::kind::{Kind, SECRET, kind};
 use farshore_common::object::{items, text};
-use farshore_plan_api::OPERATOR;
+use farshore_plan_api::{OPERATOR, WEBHOOK_SECRET};
 use farshore_runtime::frame::Frame;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_runtime::webhook::CERT_DIR;
@@ -18,7 +18,6 @@ use serde_json::{Value, json};
 
 use crate::Result;
 
-const NAME: &str = "plan-operator-webhook";
 const CONFIGURATION: Kind = kind(
     "admissionregistration.k8s.io/v1",
     "MutatingWebhookConfiguration",
@@ -54,13 +53,13 @@ fn failed(error: impl std::fmt::Display) -> ReconcileError {
 async fn ensure(frame: &Frame, dir: &Path) -> Result<()> {
     let namespace = &frame.process().namespace;
     let secrets = frame.local::<Value>(SECRET, namespace);
-    let secret = match secrets.get(NAME).await? {
+    let secret = match secrets.get(WEBHOOK_SECRET).await? {
         Some(secret) => secret,
         None => {
             let pair = rcgen::generate_simple_self_signed([format!("{OPERATOR}.{namespace}.svc")])
                 .map_err(failed)?;
             let secret = json!({
-                "apiVersion": "v1", "kind": "Secret", "metadata": { "name": NAME }, "type": "kubernetes.io/tls",
+                "apiVersion": "v1", "kind": "Secret", "metadata": { "name": WEBHOOK_SECRET }, "type": "kubernetes.io/tls",
                 "stringData": { "tls.crt": pair.cert.pem(), "tls.key": pair.signing_key.serialize_pem() },
             });
             secrets.create_new(&secret).await?

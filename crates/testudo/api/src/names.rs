@@ -6,6 +6,8 @@ use md5::{Digest as _, Md5};
 
 /// Secret in Velero's namespace with one key for each StorageRepository.
 pub const CREDENTIALS_SECRET: &str = "disaster-s3-credentials";
+/// ConfigMap in Velero's namespace with the volume policy. All instances share it.
+pub const VOLUME_POLICY: &str = "testudo-volume-policy";
 /// The one OperatorRuntimeConfig.
 pub const RUNTIME_CONFIG: &str = "default";
 

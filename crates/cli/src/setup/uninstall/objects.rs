@@ -8,7 +8,7 @@ use farshore_common::words;
 use serde_json::Value;
 
 use super::kinds::{self, Role};
-use super::read::{self, DEPLOYMENT};
+use super::read::{self, DEPLOYMENT, SECRET};
 use super::removal::{Item, Removal, Stage, title};
 use crate::install::component::{Component, Package};
 use crate::install::removal::Installation;
@@ -173,6 +173,12 @@ pub async fn plan_release<'a>(
             object: live.clone(),
             mark: None,
         });
+    }
+    // After the operator's permissions, so that a pod that is still ending cannot create them again.
+    for secret in package.generated_secrets {
+        for live in read::named(site, SECRET, &found.namespace, secret).await? {
+            removal.delete(site, Stage::Credentials, live);
+        }
     }
     for record in &found.records {
         if let Some(live) = read::get(site, &rest::path_of(record)).await? {

@@ -5,14 +5,14 @@
 use farshore_common::object::{label, namespace};
 use farshore_testudo_api::meta::MANAGER;
 use farshore_testudo_api::meta::labels::STORAGE_REPOSITORY;
-use farshore_testudo_api::names::CREDENTIALS_SECRET;
+use farshore_testudo_api::names::{CREDENTIALS_SECRET, VOLUME_POLICY};
 use farshore_testudo_core::sync::first_backup::PASSWORD_SECRET;
 use farshore_testudo_core::velero_install::manifests::{ACCOUNT, CRD_JOB, PULL_SECRET};
 use serde_json::Value;
 
 use super::super::access::{TESTUDO_ACCOUNT, VELERO_NAMESPACE};
 use super::objects;
-use super::read::{self, DEPLOYMENT, RBAC, SECRET, Scope};
+use super::read::{self, CONFIG_MAP, DEPLOYMENT, RBAC, SECRET, Scope};
 use super::removal::{Removal, Stage, title};
 use super::secrets::{delete_unless_owned, ramen_keys};
 use crate::install::component::{Component, RAMEN_SITE};
@@ -33,6 +33,9 @@ pub async fn plan<'a>(
     for home in roles.iter().filter(is_ours).map(namespace) {
         for secret in read::named(site, SECRET, home, CREDENTIALS_SECRET).await? {
             delete_unless_owned(site, secret, Component::Testudo, removal);
+        }
+        for policy in read::named(site, CONFIG_MAP, home, VOLUME_POLICY).await? {
+            removal.delete(site, Stage::Objects, policy);
         }
         for secret in read::named(site, SECRET, home, PASSWORD_SECRET).await? {
             removal.keep(

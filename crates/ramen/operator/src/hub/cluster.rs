@@ -22,7 +22,7 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::transport::{ClusterLink, RemoteObject, decoded};
-use super::{Context, copy, fence};
+use super::{Context, copy, fence, volsync_key};
 use crate::Result;
 
 /// Time between two looks: no watch tells of a store, or of a kubeconfig.
@@ -253,6 +253,7 @@ async fn remove(cx: &Context, cluster: &DRCluster) -> Result<()> {
         );
         cx.to(peer).retain(kinds::NETWORK_FENCE, &none).await?;
     }
+    volsync_key::abandon(cx, name).await?;
     link.forget(&config).await
 }
 

@@ -18,6 +18,13 @@ pub(super) async fn send(cx: &Context, cluster: &str, namespace: &str) -> Result
     cx.to(cluster).send(&secret, manifest).await
 }
 
+/// Deletes the ManifestWork, which has a copy of the key. The cluster keeps its own, as another hub may manage it now.
+pub(super) async fn abandon(cx: &Context, cluster: &str) -> Result<()> {
+    // The work's name does not depend on the namespace.
+    let secret = RemoteObject::secret("", KEY_SECRET);
+    cx.to(cluster).abandon(&secret).await
+}
+
 /// The content of the hub's Secret, which is created on first use.
 async fn data(frame: &Frame) -> Result<Value> {
     let secrets = frame.local::<Value>(kinds::SECRET, &frame.process().namespace);

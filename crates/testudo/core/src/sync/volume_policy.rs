@@ -7,6 +7,7 @@ use farshore_common::projection::{Claim, Pod};
 use farshore_common::words;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::{MANAGER, labels};
+use farshore_testudo_api::names::VOLUME_POLICY;
 use farshore_testudo_api::velero::BackupSpec;
 use serde_json::{Value, json};
 
@@ -16,9 +17,6 @@ use crate::kinds::CONFIG_MAP;
 use crate::location;
 use crate::pod_volumes::{Handling, SECRET_DRIVERS, claim_of, handling, is_offered, is_secret};
 use crate::selectors::require;
-
-/// The ConfigMap in Velero's namespace. All instances share it.
-const NAME: &str = "testudo-volume-policy";
 
 /// The first Velero that selects volumes by the labels of their PVCs. An earlier one rejects such a policy.
 const LABELS_SINCE: [u32; 3] = [1, 16, 0];
@@ -40,7 +38,7 @@ fn config_map(velero_version: Option<&str>) -> Value {
     let conditions = conditions.into_iter();
     let rules = conditions.map(|it| json!({"conditions": it, "action": {"type": "skip"}}));
     let policy = json!({"version": "v1", "volumePolicies": Vec::from_iter(rules)});
-    let metadata = json!({"name": NAME, "labels": {labels::MANAGED_BY: MANAGER}});
+    let metadata = json!({"name": VOLUME_POLICY, "labels": {labels::MANAGED_BY: MANAGER}});
     CONFIG_MAP.manifest(json!({"metadata": metadata, "data": {"policy.yaml": policy.to_string()}}))
 }
 
@@ -99,7 +97,7 @@ pub(super) fn apply(
         let selector = backup.label_selector.get_or_insert_default();
         require(selector, key, "NotIn", &[value]);
     }
-    backup.resource_policy = Some(json!({"kind": "configmap", "name": NAME}));
+    backup.resource_policy = Some(json!({"kind": "configmap", "name": VOLUME_POLICY}));
     Ok(Some(config_map(velero_version)))
 }
 

@@ -8,6 +8,7 @@ use farshore_ramen_lab::{App, NAMESPACE, SITES, Transport, classes};
 use serde_json::{Value, json};
 
 use super::steps::{on_both_transports, registered};
+use super::volsync::with_volsync;
 use super::{CheckedUser, pass};
 
 on_both_transports!(applications_keep_running_where_they_are);
@@ -46,6 +47,36 @@ async fn uninstall(user: &CheckedUser, cluster: &str, chart: &str, values: Value
     Ok(())
 }
 
+async fn unregister(user: &CheckedUser) -> Result<()> {
+    for kind in ["DRPolicy", "DRCluster"] {
+        let objects = user.objects("hub", kind, "");
+        for object in objects.list("").await? {
+            objects.delete(name_of(&object)).await?;
+            user.until(objects.clone(), name_of(&object), Value::is_null)
+                .await?;
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_work_with_the_key_of_volsync_goes_with_its_drcluster() -> Result<()> {
+    const WORK: &str = "ramen-volsync-key-secret-mw";
+    let user = with_volsync(Transport::Ocm).await?;
+    let apps = [App::of("shop", classes::SNAPSHOTS)];
+    user.protect(&apps).await?;
+    user.disable(&apps).await?;
+    let works = SITES.map(|site| user.objects("hub", "ManifestWork", site));
+    for of_site in &works {
+        assert_eq!(name_of(&of_site.get(WORK).await?), WORK);
+    }
+    unregister(&user).await?;
+    for of_site in works {
+        user.until(of_site, WORK, Value::is_null).await?;
+    }
+    Ok(())
+}
+
 async fn applications_keep_running_where_they_are(transport: Transport) -> Result<()> {
     let user = registered(transport).await?;
     let apps = [App::global("stays"), App::of("moved", classes::VOLUME)];
@@ -58,14 +89,7 @@ async fn applications_keep_running_where_they_are(transport: Transport) -> Resul
     }
 
     user.disable(&apps).await?;
-    for kind in ["DRPolicy", "DRCluster"] {
-        let objects = user.objects("hub", kind, "");
-        for object in objects.list("").await? {
-            objects.delete(name_of(&object)).await?;
-            user.until(objects.clone(), name_of(&object), Value::is_null)
-                .await?;
-        }
-    }
+    unregister(&user).await?;
     let direct = transport == Transport::Direct;
     let transport = if direct { "direct" } else { "ocm" };
     uninstall(&user, "hub", "ramen-hub", json!({ "transport": transport })).await?;
