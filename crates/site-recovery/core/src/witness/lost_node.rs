@@ -17,6 +17,8 @@ pub(super) struct LostNodes(BTreeMap<VmRef, Loss>);
 struct Loss {
     node: String,
     since: Timestamp,
+    /// Whether the last round has read the node. One that has not makes no failover due, and does not restart the wait.
+    is_read: bool,
 }
 
 /// Whether the primary's node is known to be deleted or not Ready.
@@ -30,14 +32,19 @@ impl LostNodes {
         let mut before = std::mem::take(&mut self.0);
         for pair in pairs {
             let Some((name, _)) = pair.primary.node() else {
+                if let Some(mut loss) = before.remove(&pair.vm) {
+                    loss.is_read = false;
+                    self.0.insert(pair.vm.clone(), loss);
+                }
                 continue;
             };
             if has_lost_node(pair) && !is_off(seen, &pair.vm) {
                 let known = before.remove(&pair.vm).filter(|it| it.node == name);
-                let loss = known.unwrap_or_else(|| Loss {
+                let loss = Loss {
                     node: name.into(),
-                    since: now,
-                });
+                    since: known.map_or(now, |it| it.since),
+                    is_read: true,
+                };
                 self.0.insert(pair.vm.clone(), loss);
             }
         }
@@ -48,7 +55,8 @@ impl LostNodes {
         let settings = seen.group.as_ref()?.spec.node_failover.as_ref();
         let settings = settings.filter(|it| it.enabled);
         let wait = SignedDuration::from_secs(settings.map_or(0, |it| it.wait_seconds.into()));
-        self.0.get(vm).map(|it| (&*it.node, it.since + wait))
+        let loss = self.0.get(vm).filter(|it| it.is_read)?;
+        Some((&loss.node, loss.since + wait))
     }
 }
 

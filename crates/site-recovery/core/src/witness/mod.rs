@@ -1,8 +1,8 @@
 //! The witness of a group, on the hub. [`farshore_site_recovery_witness`] decides; this module gives it the facts, and
 //! turns its answer into writes and conditions.
 //!
-//! `needs` and `lost_node` compute facts, `requests` creates the failover, and `forecast` asks the same decision about a loss
-//! that has not happened. `report` and `due` only put those answers into words. `ending` orders the end of a term.
+//! `needs`, `responses` and `lost_node` compute facts, `requests` creates the failover, and `forecast` asks the same decision
+//! about a loss that has not happened. `report` and `due` only put those answers into words. `ending` orders the end of a term.
 
 mod due;
 mod ending;
@@ -13,6 +13,7 @@ mod observed;
 pub mod preview;
 mod report;
 mod requests;
+mod responses;
 
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ use farshore_site_recovery_api::FailoverRequest;
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
 use farshore_site_recovery_api::protection_group::DesiredState;
-use farshore_site_recovery_api::witness::{Witness, WitnessStatus};
+use farshore_site_recovery_api::witness::WitnessStatus;
 pub use farshore_site_recovery_witness::hub::Which;
 use farshore_site_recovery_witness::hub::{self, Facts, Failover, Need, Side};
 use farshore_site_recovery_witness::{Holder, Order, Record, State, Term};
@@ -30,6 +31,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lost_node::LostNodes;
 use observed::Pair;
 pub use observed::{Observed, Site};
+use responses::LastResponse;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -62,6 +64,7 @@ pub struct Memory {
     /// withdrawn again in every round.
     withdrawn: Term,
     lost_nodes: LostNodes,
+    last_response: LastResponse,
 }
 
 impl Memory {
@@ -153,6 +156,8 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
         memory.group = uid.into();
     }
     memory.saw(seen.status());
+    let seen = memory.last_response.look(seen, now);
+    let seen: &Observed = &seen;
     let pairs = seen.pairs();
     memory.lost_nodes.look(seen, &pairs, now);
     let holder = lock_holder(seen.lease.as_ref(), &seen.failovers, now);
@@ -287,11 +292,7 @@ fn order(seen: &Observed, pair: &Pair, which: Which, order: Order) -> Option<Ste
         Which::Standby => pair.standby,
     };
     let metadata = &place.resource?.metadata;
-    let hold_down = seen
-        .settings()
-        .map_or(Witness::default().hold_down_seconds, |it| {
-            it.hold_down_seconds
-        });
+    let hold_down = seen.hold_down_seconds();
     let mut new = json!(term::stored_order(&seen.name, order, hold_down));
     // A merge patch removes only what it names.
     new["holder"] = json!(term::holder_text(order.holder));

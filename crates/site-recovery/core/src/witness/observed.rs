@@ -144,6 +144,11 @@ impl Observed {
         settings.filter(|_| group.metadata.deletion_timestamp.is_none())
     }
 
+    pub(super) fn hold_down_seconds(&self) -> i32 {
+        let default = Witness::default();
+        self.settings().unwrap_or(&default).hold_down_seconds
+    }
+
     /// The stored record.
     pub fn status(&self) -> Option<&WitnessStatus> {
         self.group.as_ref()?.status.as_ref()?.witness.as_ref()

@@ -320,6 +320,29 @@ async fn a_rejected_credential_is_no_lost_site() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_api_server_that_fails_at_random_is_no_lost_site() {
+    let (lab, vms) = automatic().await;
+    let errors = "wire server-error --on hub --to east --percent 100 --for 1h";
+    lab.fault(errors).await.unwrap();
+    lab.drbd.link(false);
+    says(&lab, "FailoverDue", "Waiting").await;
+    // The alert on paused guests needs this reason without a gap.
+    for _ in 0..90 {
+        pass(1).await;
+        let group = group(&lab).await;
+        let due = condition(&group, "FailoverDue");
+        assert_eq!(due["reason"], "Waiting", "{due}");
+    }
+    assert!(group(&lab).await["status"]["witness"]["lastDueTime"].is_null());
+    assert!(!writes(&lab, &vms[0]).await);
+    assert_eq!(failovers(&lab).await, [Value::Null; 0]);
+
+    lab.set_site("east", false).await.unwrap();
+    lab.fault("wire heal").await.unwrap();
+    assert_taken_over(&lab, &vms).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_failover_that_is_due_and_cannot_begin_names_its_obstacle_and_begins_when_that_is_gone() {
     let (lab, vms) = automatic().await;
     let standby = node(&lab, "west").await;

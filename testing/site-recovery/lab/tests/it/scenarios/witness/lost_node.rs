@@ -61,5 +61,9 @@ async fn the_group_fails_over_if_the_node_is_not_out_of_service_in_time() {
     let message = says(&lab, "FailoverDue", "Waiting").await;
     assert!(message.contains(&old), "{message}");
     assert_eq!(failovers(&lab).await, [Value::Null; 0]);
+    let errors = "wire server-error --on hub --to east --percent 100 --for 3s";
+    lab.fault(errors).await.unwrap();
+    pass(40).await;
+    assert_eq!(failovers(&lab).await.len(), 1, "the wait has restarted");
     assert_taken_over(&lab, &vms).await;
 }
