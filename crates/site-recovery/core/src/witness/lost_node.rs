@@ -56,7 +56,7 @@ impl LostNodes {
         let settings = settings.filter(|it| it.enabled);
         let wait = SignedDuration::from_secs(settings.map_or(0, |it| it.wait_seconds.into()));
         let loss = self.0.get(vm).filter(|it| it.is_read)?;
-        Some((&loss.node, loss.since + wait))
+        Some((loss.node.as_str(), loss.since + wait))
     }
 }
 

@@ -156,13 +156,15 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
         memory.group = uid.into();
     }
     memory.saw(seen.status());
-    let seen = memory.last_response.look(seen, now);
-    let seen: &Observed = &seen;
     let pairs = seen.pairs();
     memory.lost_nodes.look(seen, &pairs, now);
     let holder = lock_holder(seen.lease.as_ref(), &seen.failovers, now);
     let lock = holder.map(Lock::held_by);
     let demand = needs::strongest(seen, &pairs, lock.as_ref(), memory.requested, now);
+    // After the demand: a site that may be lost is reason enough to keep the term.
+    let doubted = memory.last_response.doubt(seen, now);
+    let pairs = doubted.as_ref().map_or(pairs, Observed::pairs);
+    let seen = doubted.as_ref().unwrap_or(seen);
     let record = seen.status().map(term::record);
     let is_quiet = demand.is_none()
         && holder.is_none()

@@ -1,8 +1,6 @@
 //! One failed request does not show that a site is lost. An API server that fails at random would be lost in one round and
 //! back in the next, so a site that has responded since its standby lost it must be unreachable for a whole hold-down.
 
-use std::borrow::Cow;
-
 use farshore_common::{CauseKind, Seen};
 use jiff::{SignedDuration, Timestamp};
 
@@ -13,32 +11,27 @@ use super::observed::Observed;
 pub(super) struct LastResponse(Option<Timestamp>);
 
 impl LastResponse {
-    /// Notes this round. Returns what was read, with a site that is not yet known to be lost as unknown for another cause.
-    pub fn look<'a>(&mut self, seen: &'a Observed, now: Timestamp) -> Cow<'a, Observed> {
-        let Some(primary) = seen.primary_of_open_term() else {
-            return Cow::Borrowed(seen);
-        };
+    /// Notes this round. If the site is unreachable and not yet known to be lost, returns what was read with another cause.
+    pub fn doubt(&mut self, seen: &Observed, now: Timestamp) -> Option<Observed> {
+        let primary = seen.primary_of_open_term()?;
         let mut standbys = seen.sites.iter().filter(|(name, _)| *name != primary);
         if !standbys.any(|(_, site)| site.has_disconnected()) {
-            return Cow::Borrowed(seen);
+            return None;
         }
-        let site = seen.sites.get(primary);
-        let cause = site.and_then(|site| site.resources.unknown());
+        let cause = seen.sites.get(primary)?.resources.unknown();
         if cause.is_none_or(|cause| cause.kind != CauseKind::Unreachable) {
             self.0 = Some(now);
-            return Cow::Borrowed(seen);
+            return None;
         }
+        let last = self.0?;
         let hold_down = SignedDuration::from_secs(seen.hold_down_seconds().into());
-        let is_recent = |last: Timestamp| (last..last + hold_down).contains(&now);
-        if !self.0.is_some_and(is_recent) {
-            return Cow::Borrowed(seen);
+        if now < last || now >= last + hold_down {
+            return None;
         }
-        let mut seen = seen.clone();
-        if let Some(site) = seen.sites.get_mut(primary)
-            && let Seen::Unknown(cause) = &mut site.resources
-        {
+        let mut doubted = seen.clone();
+        if let Seen::Unknown(cause) = &mut doubted.sites.get_mut(primary)?.resources {
             cause.kind = CauseKind::Other;
         }
-        Cow::Owned(seen)
+        Some(doubted)
     }
 }
