@@ -26,6 +26,7 @@ mod failover;
 mod gather;
 mod held;
 mod interruption;
+mod large_group;
 mod life;
 mod link_check;
 mod links;
