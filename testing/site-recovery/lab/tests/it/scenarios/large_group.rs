@@ -52,8 +52,13 @@ async fn member(lab: &SiteRecoveryLab, vm: &Vm) -> Value {
     requests.get(&vm.name).await.unwrap()
 }
 
-/// The pod of the last member's agent.
-async fn last_agent(lab: &SiteRecoveryLab, site: &str) -> Value {
+/// The pod of the last member's agent. From now on, a quota keeps it from being replaced.
+async fn irreplaceable_agent(lab: &SiteRecoveryLab, site: &str) -> Value {
+    let quota = json!({
+        "apiVersion": "v1", "kind": "ResourceQuota",
+        "metadata": {"name": "none", "namespace": WORKLOAD_NAMESPACE}, "spec": {"hard": {"pods": "0"}},
+    });
+    lab.apply(site, &quota).await.unwrap();
     let pods = lab.objects(site, "Pod", WORKLOAD_NAMESPACE);
     let agents = pods.list("app.kubernetes.io/component=drbd-node-agent");
     let mut agents = agents.await.unwrap().into_iter();
@@ -61,14 +66,9 @@ async fn last_agent(lab: &SiteRecoveryLab, site: &str) -> Value {
     agents.find(|it| it["spec"]["nodeName"] == node).unwrap()
 }
 
-/// Ends an agent before it gets another order. A quota keeps it from being replaced.
+/// Ends an agent before it gets another order.
 async fn stop_agent(lab: &SiteRecoveryLab, site: &str, agent: &Value) {
     lab.processes.stop(uid_of(agent));
-    let quota = json!({
-        "apiVersion": "v1", "kind": "ResourceQuota",
-        "metadata": {"name": "none", "namespace": WORKLOAD_NAMESPACE}, "spec": {"hard": {"pods": "0"}},
-    });
-    lab.apply(site, &quota).await.unwrap();
     let pods = lab.objects(site, "Pod", WORKLOAD_NAMESPACE);
     pods.delete(name_of(agent)).await.unwrap();
 }
@@ -134,7 +134,7 @@ async fn assert_settles(lab: &SiteRecoveryLab, [primary, standby]: [&str; 2], vm
 }
 
 async fn the_source_is_lost_between_the_role_changes(lab: &SiteRecoveryLab, vms: &[Vm]) {
-    let agent = last_agent(lab, "east").await;
+    let agent = irreplaceable_agent(lab, "east").await;
     until_promoting(lab, "planned", "west", "planned").await;
     stop_agent(lab, "east", &agent).await;
     assert_last_holds_up_no_other(lab, "west", vms, "NotSecondary").await;
@@ -152,7 +152,7 @@ async fn the_source_is_lost_between_the_role_changes(lab: &SiteRecoveryLab, vms:
 }
 
 async fn an_agent_of_the_target_is_down(lab: &SiteRecoveryLab, vms: &[Vm]) {
-    let agent = last_agent(lab, "east").await;
+    let agent = irreplaceable_agent(lab, "east").await;
     lab.set_site("west", false).await.unwrap();
     until_promoting(lab, "west-is-lost", "east", "unplanned").await;
     stop_agent(lab, "east", &agent).await;
