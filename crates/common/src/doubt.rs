@@ -26,6 +26,8 @@ pub enum Kind {
     KnownDivergence,
     /// The standby's Ceph driver may not find the replicas.
     UnmappedPool,
+    /// Only one site is OpenShift, so pods may run as another user than the owner of their files.
+    UserRange,
     /// A PVC beside the application belongs to no protection.
     UnselectedPvc,
     /// The storage reports no syncs, so a broken link would go unnoticed.
@@ -35,11 +37,12 @@ pub enum Kind {
 }
 
 impl Kind {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::MissedSyncs,
         Self::LiveCopy,
         Self::KnownDivergence,
         Self::UnmappedPool,
+        Self::UserRange,
         Self::UnselectedPvc,
         Self::UnseenLink,
         Self::ClearText,
@@ -52,6 +55,7 @@ impl Kind {
             Self::LiveCopy => "LiveCopy",
             Self::KnownDivergence => "KnownDivergence",
             Self::UnmappedPool => "UnmappedPool",
+            Self::UserRange => "UserRange",
             Self::UnselectedPvc => "UnselectedPVC",
             Self::UnseenLink => "UnseenLink",
             Self::ClearText => "ClearText",
@@ -75,7 +79,7 @@ pub fn is_doubted(all: &[Condition]) -> bool {
 pub struct Doubt {
     /// What is doubted.
     pub kind: Kind,
-    /// What a consent is limited to: a PVC as `namespace/name`, or a version. Empty for the whole workload.
+    /// What a consent is limited to: a PVC as `namespace/name`, a namespace, or a version. Empty for the whole workload.
     pub subject: String,
     /// The fact, its cause, and as advice what ends it. Its command is not shown.
     pub problem: Problem,

@@ -82,5 +82,6 @@ kinds! {
     CLUSTER_ROLE = "rbac.authorization.k8s.io/v1" "ClusterRole" "clusterroles";
     ROLE_BINDING = "rbac.authorization.k8s.io/v1" "RoleBinding" "rolebindings";
     CLUSTER_ROLE_BINDING = "rbac.authorization.k8s.io/v1" "ClusterRoleBinding" "clusterrolebindings";
+    IMAGE_STREAM = "image.openshift.io/v1" "ImageStream" "imagestreams";
     SELF_ACCESS_REVIEW = "authorization.k8s.io/v1" "SelfSubjectAccessReview" "selfsubjectaccessreviews";
 }

@@ -13,6 +13,7 @@ pub mod facts;
 pub mod helm;
 pub mod hold;
 pub mod hub;
+pub mod internal_registry;
 pub mod inventory;
 pub mod isolation;
 pub mod kind;

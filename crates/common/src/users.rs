@@ -10,11 +10,13 @@ use std::ops::RangeInclusive;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
+use crate::doubt::{self, Doubt};
 use crate::inventory::ACCEPT;
-use crate::object::{Object, annotation, find, name};
+use crate::object::{Object, annotation, find, items, name};
 use crate::text::shell;
-use crate::{Problem, doubt, words};
+use crate::{Problem, words};
 
 const PREFIX: &str = "openshift.io/sa.scc.";
 /// Annotation of a namespace: its user IDs.
@@ -25,7 +27,9 @@ const LEVEL: &str = "openshift.io/sa.scc.mcs";
 pub const COPIED_FROM: &str = "farshore.io/user-ranges-from";
 
 /// The kind in a pattern of [`ACCEPT`] that lets a namespace's ranges be as they are.
-const ACCEPTED_KIND: &str = "UserRange";
+const ACCEPTED_KIND: &str = doubt::Kind::UserRange.as_str();
+/// Annotation of a pod that OpenShift has admitted.
+const ADMITTED_BY: &str = "openshift.io/scc";
 /// The user `nobody`.
 const NOBODY: i64 = 65534;
 
@@ -162,6 +166,43 @@ pub fn pod_user(namespace: Option<&UserRanges>, preferred: Option<i64>) -> i64 {
     }
 }
 
+/// The PVCs that a pod's containers mount, each with whether the pod's author has set that container's user. Otherwise OpenShift
+/// takes one of the namespace's range, and any other cluster that of the image.
+pub fn mounts(pod: &Value) -> Vec<(&str, bool)> {
+    let spec = &pod["spec"];
+    let has_user = |holder: &Value| holder["securityContext"]["runAsUser"].is_number();
+    // OpenShift writes its choice into the containers.
+    let is_as_written = annotation(pod, ADMITTED_BY).is_empty();
+    let mut all = Vec::new();
+    for volume in items(&spec["volumes"]) {
+        let Some(claim) = volume["persistentVolumeClaim"]["claimName"].as_str() else {
+            continue;
+        };
+        for container in items(&spec["initContainers"]).chain(items(&spec["containers"])) {
+            let mut used =
+                items(&container["volumeMounts"]).chain(items(&container["volumeDevices"]));
+            if used.any(|mount| mount["name"] == volume["name"]) {
+                all.push((
+                    claim,
+                    has_user(spec) || (is_as_written && has_user(container)),
+                ));
+            }
+        }
+    }
+    all
+}
+
+/// For a namespace whose pods mount protected volumes without a set user, if only one of its sites is OpenShift. It is only a
+/// doubt: neither an image's user is known, nor whether its program minds the owner of a file.
+pub fn other_user(namespace: &str, target: &str, openshift: &str) -> Doubt {
+    let problem = Problem::new(
+        format!("The pods of namespace {namespace} may not own their files on cluster {target}"),
+        format!("only cluster {openshift} replaces the user of their images with its own"),
+    );
+    let advice = "Set runAsUser in each pod's securityContext to the owner of its files, and let OpenShift admit that user";
+    Doubt::new(doubt::Kind::UserRange, namespace, problem.advise(advice))
+}
+
 /// A protected namespace on both sites.
 pub struct Pair<'a, T> {
     /// The primary cluster.
@@ -189,7 +230,7 @@ impl<T: Object> Pair<'_, T> {
     pub fn problem(&self, workload: &ObjectMeta) -> Option<RangeProblem> {
         let (source, target, wanted) = (self.source, self.target, self.wanted);
         let namespace = wanted.namespace.as_str();
-        // A cluster without ranges runs each pod as its manifest and image say.
+        // For a cluster without ranges, there is `other_user`.
         let there = UserRanges::read(find(self.cluster, "", namespace)?)?;
         if doubt::names_object(workload, ACCEPTED_KIND, namespace) {
             return None;
@@ -293,7 +334,7 @@ fn is_of_platform(namespace: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
 
@@ -335,6 +376,27 @@ mod tests {
         ] {
             let ranges = UserRanges::read(&namespace("shop", range, ""));
             assert_eq!(pod_user(ranges.as_ref(), preferred), user, "{range}");
+        }
+    }
+
+    #[test]
+    fn a_user_is_set_only_by_the_author_of_a_pod_and_matters_only_where_a_pvc_is_mounted() {
+        let user = json!({"runAsUser": 26});
+        for (of_pod, of_container, scc, is_set) in [
+            (&Value::Null, &Value::Null, "", false),
+            (&Value::Null, &user, "", true),
+            (&Value::Null, &user, "restricted-v2", false),
+            (&user, &Value::Null, "nonroot-v2", true),
+        ] {
+            let pod = json!({"metadata": {"annotations": {ADMITTED_BY: scc}}, "spec": {
+                "securityContext": of_pod,
+                "volumes": [{"name": "a", "persistentVolumeClaim": {"claimName": "data"}}, {"name": "b"}],
+                "containers": [
+                    {"securityContext": of_container, "volumeMounts": [{"name": "a"}]},
+                    {"volumeMounts": [{"name": "b"}]},
+                ],
+            }});
+            assert_eq!(mounts(&pod), [("data", is_set)], "{pod}");
         }
     }
 

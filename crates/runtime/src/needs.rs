@@ -3,6 +3,7 @@
 use farshore_common::Cause;
 use farshore_common::needs::Api;
 use farshore_common::object::items;
+use farshore_common::platform;
 use farshore_common::pod::Reference;
 use futures::future::try_join_all;
 use serde_json::Value;
@@ -24,6 +25,12 @@ fn is_plain(name: &str) -> bool {
         && name
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || ":._-".contains(c))
+}
+
+/// Whether a cluster is OpenShift. A namespace's user range does not show that: it may have been copied.
+pub async fn is_openshift(cluster: &ClusterClient) -> Result<bool, Cause> {
+    let groups = cluster.at("/apis").await?.unwrap_or_default();
+    Ok(platform::is_openshift(&groups))
 }
 
 /// Those of these that the cluster does not serve.

@@ -1,5 +1,6 @@
 //! OpenShift's internal registry lets pods pull only the images of their own project, unless a role allows more.
 
+use farshore_common::internal_registry::path_of;
 use farshore_common::object::text;
 use serde_json::json;
 
@@ -10,7 +11,6 @@ use crate::install::release::Change;
 use crate::install::site::Site;
 use crate::{output, rest};
 
-const HOST: &str = "image-registry.openshift-image-registry.svc";
 /// Stands for the namespaces that are not known yet: those of zones and of VMs, whose anchors pull there.
 const ANY_NAMESPACE: &str = "default";
 
@@ -35,7 +35,7 @@ pub(super) async fn review(
             pulls.push((site, own.unwrap_or(of_release)));
         }
         for (site, registry) in pulls {
-            let Some(project) = project(registry) else {
+            let Some(project) = path_of(registry) else {
                 continue;
             };
             if may_pull(site, namespace, project).await? {
@@ -67,13 +67,6 @@ pub(super) async fn review(
     Ok(())
 }
 
-/// None for another registry.
-fn project(registry: &str) -> Option<&str> {
-    let (address, project) = registry.split_once('/')?;
-    let host = address.split(':').next()?;
-    (host.trim_end_matches(".cluster.local") == HOST).then_some(project)
-}
-
 /// Asks what the registry would ask.
 async fn may_pull(site: &Site, namespace: &str, project: &str) -> anyhow::Result<bool> {
     let review = json!({
@@ -90,22 +83,4 @@ async fn may_pull(site: &Site, namespace: &str, project: &str) -> anyhow::Result
     let response = rest::create_manifest(&site.cluster.client, &review).await;
     let response = response.map_err(|error| site.cluster.failed(error))?;
     Ok(response["status"]["allowed"] == true)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_internal_registry_has_a_project() {
-        for (registry, expected) in [
-            (format!("{HOST}:5000/farshore"), Some("farshore")),
-            (format!("{HOST}.cluster.local:5000/dr"), Some("dr")),
-            (format!("{HOST}.example/dr"), None),
-            ("registry.example/dr".into(), None),
-            ("localhost:5000".into(), None),
-        ] {
-            assert_eq!(project(&registry), expected, "{registry}");
-        }
-    }
 }

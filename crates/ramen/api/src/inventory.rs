@@ -159,7 +159,7 @@ pub struct Needs {
     /// The custom resources in the capture.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub apis: Vec<Api>,
-    /// The cluster-scoped objects that it names.
+    /// The cluster-scoped objects that it names. The kind Image stands for an image of OpenShift's internal registry.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub objects: Vec<NeededObject>,
     /// The user ranges that OpenShift has assigned to the application's namespaces.

@@ -267,6 +267,12 @@ pub struct VolumeReplicationGroupStatus {
     /// Ceph RBD pools, as `<cluster ID>/<pool ID>`. On a primary: those in its volumes' handles. On a secondary: those that ceph-csi maps.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ceph_pools: Vec<String>,
+    /// Whether its namespaces have OpenShift's user ranges.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_user_ranges: bool,
+    /// On a primary: the namespaces in whose last capture every pod with a PVC sets its user.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub namespaces_with_set_users: Vec<String>,
     /// Written only by RamenDR's operator.
     #[serde(rename = "staticIPDiscovery", skip)]
     #[schemars(!skip)]

@@ -1,15 +1,16 @@
 //! A VM's dependencies: the objects that it refers to besides its disks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::ObjectRef;
+use farshore_common::internal_registry::Image;
 use farshore_common::inventory::{self, Inventory, Rules};
 use farshore_common::kind::{
-    CONFIG_MAP, Kind, PERSISTENT_VOLUME_CLAIM, PRIORITY_CLASS, SECRET, SERVICE, SERVICE_ACCOUNT,
-    kind,
+    CONFIG_MAP, IMAGE_STREAM, Kind, PERSISTENT_VOLUME_CLAIM, PRIORITY_CLASS, SECRET, SERVICE,
+    SERVICE_ACCOUNT, kind,
 };
 use farshore_common::kubevirt::{Volume, VolumeSource};
-use farshore_common::object::items;
+use farshore_common::object::{items, text};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -59,6 +60,9 @@ pub struct Need {
     /// Whether this one object must not be copied, although its kind can be.
     #[serde(skip)]
     local: bool,
+    /// The image of the internal registry, if this is the ImageStream that must list it.
+    #[serde(skip)]
+    image: Option<Box<Image>>,
 }
 
 impl Need {
@@ -66,6 +70,7 @@ impl Need {
     pub fn service(namespace: &str, name: &str, copyable: bool) -> Self {
         Self {
             local: !copyable,
+            image: None,
             kind: SERVICE,
             namespace: namespace.into(),
             name: name.into(),
@@ -85,11 +90,33 @@ impl Need {
     pub fn network(network: &Network) -> Self {
         Self {
             local: false,
+            image: None,
             kind: NETWORK,
             namespace: network.namespace.clone(),
             name: network.name.clone(),
             optional: false,
         }
+    }
+
+    fn image(image: Image) -> Self {
+        Self {
+            local: false,
+            kind: IMAGE_STREAM,
+            namespace: image.namespace.clone(),
+            name: image.stream.clone(),
+            optional: false,
+            image: Some(Box::new(image)),
+        }
+    }
+
+    /// Whether the object's existence is not enough, so that [`Self::is_met_by`] needs more than its metadata.
+    pub fn is_image(&self) -> bool {
+        self.image.is_some()
+    }
+
+    /// Whether the object of this name has what the VM needs.
+    pub fn is_met_by(&self, object: &Value) -> bool {
+        self.image.as_ref().is_none_or(|image| image.is_in(object))
     }
 
     /// Whether no cluster prunes or defaults such an object, so that a copy which differs from its original was edited.
@@ -114,8 +141,11 @@ impl Need {
         !self.local && [SECRET, CONFIG_MAP, INSTANCETYPE, PREFERENCE, SERVICE].contains(&self.kind)
     }
 
-    /// `Kind namespace/name`.
+    /// `Kind namespace/name`, or an image's reference.
     pub fn title(&self) -> String {
+        if let Some(image) = &self.image {
+            return format!("image {}", image.reference);
+        }
         ObjectRef::new(self.kind.kind, &self.namespace, &self.name).to_string()
     }
 }
@@ -199,8 +229,15 @@ pub fn of(vm: &Value) -> Vec<Need> {
         name,
         optional,
         local: false,
+        image: None,
     };
-    found.into_iter().map(need).collect()
+    let containers = items(&spec["volumes"]).map(|volume| &volume["containerDisk"]);
+    let references = containers
+        .chain([kernel])
+        .map(|holder| text(&holder["image"]));
+    let images = BTreeSet::from_iter(references.filter_map(Image::parse));
+    let images = images.into_iter().map(Need::image);
+    found.into_iter().map(need).chain(images).collect()
 }
 
 /// Whether the selector of a Service or a NetworkPolicy matches the pod of this VM.
@@ -248,6 +285,27 @@ mod tests {
         assert_eq!(
             super::Need::service("shop", "a", true).content(&service),
             json!({"spec": {"type": "NodePort", "ports": [{"port": 22}]}})
+        );
+    }
+
+    #[test]
+    fn an_image_of_the_internal_registry_needs_its_tag_in_the_image_stream() {
+        let host = farshore_common::internal_registry::HOST;
+        let disk = |image: &str| json!({"containerDisk": {"image": image}});
+        let kernel = json!({"container": {"image": format!("{host}/os/fedora:kernel")}});
+        let vm = json!({"spec": {"template": {"spec": {
+            "volumes": [disk(&format!("{host}/os/fedora:42")), disk("registry.example/tools")],
+            "domain": {"firmware": {"kernelBoot": kernel}},
+        }}}});
+        let stream = json!({"status": {"tags": [{"tag": "42", "items": [{}]}]}});
+        let needs = super::of(&vm);
+        assert_eq!(
+            Vec::from_iter(
+                needs
+                    .iter()
+                    .map(|need| (&*need.name, need.is_met_by(&stream)))
+            ),
+            [("fedora", true), ("fedora", false)]
         );
     }
 

@@ -26,18 +26,18 @@ pub async fn look_at(cluster: &ClusterClient, need: &Need) -> Seen<Found> {
             ))
         }),
     };
-    if !need.is_portable() {
+    if !need.is_portable() && !need.is_image() {
         return objects
             .look_metadata(&need.name)
             .await
             .map(|metadata| found(&json!(metadata), None));
     }
     match objects.get_if_served(&need.name).await {
-        Ok(Some(object)) => Seen::Present(found(
+        Ok(Some(object)) if need.is_met_by(&object) => Seen::Present(found(
             &object["metadata"],
             Some(digest::of(&need.content(&object))),
         )),
-        Ok(None) => Seen::Absent,
+        Ok(_) => Seen::Absent,
         Err(error) => Seen::Unknown(error.0),
     }
 }

@@ -7,7 +7,6 @@ pub use farshore_velero::kinds::*;
 
 farshore_common::kinds! {
     AUTOSCALER = "autoscaling/v2" "HorizontalPodAutoscaler" "horizontalpodautoscalers";
-    IMAGE_STREAM = "image.openshift.io/v1" "ImageStream" "imagestreams";
     RESOURCE_QUOTA = "v1" "ResourceQuota" "resourcequotas";
 }
 

@@ -1,11 +1,13 @@
 //! The condition Recoverable: what the primary leaves out and what the standby lacks, in their own words, the objects
 //! that a failover would not carry, and the doubts.
 
+use std::collections::BTreeSet;
+
 use farshore_common::conditions::{self, Truth};
 use farshore_common::doubt::{self, DOUBTED, Doubt, Kind};
 use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::problem::split_command;
-use farshore_common::{Cause, Problem};
+use farshore_common::{Cause, Problem, users};
 use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_api::conditions::{RECOVERABLE, SYNCED_ONCE};
 use farshore_ramen_api::meta::UNSCHEDULED;
@@ -89,6 +91,7 @@ fn doubts(home: &Site, standby: &Site) -> Vec<Doubt> {
         Doubt::new(Kind::UnselectedPvc, pvc, problem.advise(advice))
     });
     let mut all = unmapped_pools(home, standby);
+    all.extend(other_users(home, standby));
     all.extend(unselected.chain(unseen_link(home)));
     all
 }
@@ -109,6 +112,19 @@ fn unmapped_pools(home: &Site, standby: &Site) -> Vec<Doubt> {
     let pools = (home.shown().ceph_pools.iter()).filter(|_| standby.view.present().is_some());
     let unmapped = pools.filter(|pool| !standby.shown().ceph_pools.contains(pool));
     unmapped.map(doubt).collect()
+}
+
+/// Without a capture, no pod is known to set its user.
+fn other_users(home: &Site, standby: &Site) -> Vec<Doubt> {
+    let (here, there) = (home.shown(), standby.shown());
+    if there.observed_generation.is_none() || here.has_user_ranges == there.has_user_ranges {
+        return Vec::new();
+    }
+    let openshift = if here.has_user_ranges { home } else { standby };
+    let mut namespaces = BTreeSet::from_iter(here.protected_pvcs.iter().map(|pvc| &pvc.namespace));
+    namespaces.retain(|namespace| !here.namespaces_with_set_users.contains(namespace));
+    let doubt = |namespace: &String| users::other_user(namespace, &standby.name, &openshift.name);
+    namespaces.into_iter().map(doubt).collect()
 }
 
 /// Whether it replicates PVCs without a schedule, so that only the storage could report a broken link.

@@ -43,6 +43,14 @@ impl Observed {
         }
     }
 
+    /// Whether its cluster is OpenShift. Ramen copies no range to another.
+    pub(super) fn has_user_ranges(&self) -> bool {
+        let has_range = |name: &&str| {
+            (self.cluster_namespace(name)).is_some_and(|found| UserRanges::read(found).is_some())
+        };
+        self.namespaces().iter().any(has_range)
+    }
+
     /// The primary's ranges, for a standby.
     fn asked_ranges(&self) -> Vec<UserRanges> {
         let report = self.vrg.spec.primary_report.as_ref();
@@ -160,8 +168,9 @@ mod tests {
     #[test]
     fn a_primary_reports_its_ranges() {
         let o = observed("primary", vec![with_range("shop", "6000/100")]);
-        let needs = decide(&o, Timestamp::UNIX_EPOCH).status.needs.unwrap();
-        assert_eq!(needs.user_ranges[0].users, "6000/100");
+        let status = decide(&o, Timestamp::UNIX_EPOCH).status;
+        assert!(status.has_user_ranges);
+        assert_eq!(status.needs.unwrap().user_ranges[0].users, "6000/100");
     }
 
     #[test]

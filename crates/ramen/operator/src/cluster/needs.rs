@@ -9,10 +9,10 @@ use farshore_common::inventory::{Id, Inventory, Rules};
 use farshore_common::projection::Pod;
 use farshore_common::{Cause, meta};
 use farshore_ramen_api::kube_objects::Capture;
-use farshore_ramen_core::kinds::{DEFINITION, POD, SECRET, SELF_ACCESS_REVIEW, VRG};
+use farshore_ramen_core::kinds::{DEFINITION, IMAGE_STREAM, POD, SECRET, SELF_ACCESS_REVIEW, VRG};
 use farshore_ramen_core::permission::Permission;
 use farshore_ramen_core::vrg::Observed;
-use farshore_ramen_core::vrg::needs::{Captured, reference};
+use farshore_ramen_core::vrg::needs::{Captured, image, reference};
 use farshore_runtime::frame::{Frame, lock};
 use farshore_runtime::needs::{lacks, unserved};
 use farshore_velero::stored::{each_file, resource_at};
@@ -88,6 +88,14 @@ pub(super) async fn observe(cx: &Context, o: &mut Observed) -> Result<(), Cause>
         for object in objects {
             if lacks(&cluster, &object).await? {
                 o.needs.absent.insert(object);
+            }
+        }
+        let images = Vec::from_iter(needs.objects.iter().filter_map(image));
+        for wanted in images {
+            let streams = cluster.json(IMAGE_STREAM, &wanted.namespace);
+            let stream = streams.get_if_served(&wanted.stream).await?;
+            if stream.is_none_or(|stream| !wanted.is_in(&stream)) {
+                o.needs.absent_images.insert(wanted);
             }
         }
     }

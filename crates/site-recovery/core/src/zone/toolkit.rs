@@ -2,14 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::kind::{Kind, kind};
+pub use farshore_common::kind::IMAGE_STREAM;
 use farshore_common::object::{items, text};
 use farshore_site_recovery_api::zone_settings::ModuleLoader;
 use serde_json::Value;
 
-/// The kind of the object in which OpenShift lists the toolkits.
-pub const IMAGE_STREAM: Kind = kind("image.openshift.io/v1", "ImageStream", "imagestreams");
-/// Namespace of that object.
+/// Namespace of the ImageStream in which OpenShift lists the toolkits.
 pub const NAMESPACE: &str = "openshift";
 /// Its name.
 pub const NAME: &str = "driver-toolkit";

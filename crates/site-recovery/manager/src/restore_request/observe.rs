@@ -345,12 +345,13 @@ async fn add_needs(
         if !is_name(&need.name) || !(need.namespace.is_empty() || is_name(&need.namespace)) {
             continue;
         }
-        let exists = cluster
-            .json(need.kind, &need.namespace)
-            .look_metadata(&need.name)
-            .await
-            .known()?
-            .is_some();
+        let objects = cluster.json(need.kind, &need.namespace);
+        let exists = if need.is_image() {
+            let stream = objects.get_if_served(&need.name).await?;
+            stream.is_some_and(|stream| need.is_met_by(&stream))
+        } else {
+            objects.look_metadata(&need.name).await.known()?.is_some()
+        };
         found.existing.extend(exists.then(|| need.title()));
     }
     // A leftover replica still counts against the quota, and the site has admitted its claims.

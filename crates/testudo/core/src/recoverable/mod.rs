@@ -33,8 +33,8 @@ use farshore_common::object::{find, is_deleted, name, text};
 pub use farshore_common::pod::Reference;
 use farshore_common::projection::{Node, Pod};
 use farshore_common::storage::Quota;
-use farshore_common::users::Pair;
-use farshore_common::{Cause, ObjectRef, Problem, conditions, meta, words};
+use farshore_common::users::{self, Pair};
+use farshore_common::{Cause, ObjectRef, Problem, conditions, doubt, meta, words};
 use farshore_testudo_api::app_restore::{
     AUTOMATION_NOT_HELD, FILES_IGNORED, OBJECTS_LEFT_OUT, OWNERS_UNREAD, Part,
 };
@@ -60,6 +60,8 @@ pub struct Standby {
     pub namespaces: Vec<Value>,
     /// All namespaces. Read only if there are [`SourceNeeds::user_ranges`].
     pub all_namespaces: Vec<Value>,
+    /// Whether the cluster is OpenShift.
+    pub is_openshift: bool,
     /// The keys of its workloads in a record of replicas.
     pub workloads: BTreeSet<String>,
     pub objects: Objects,
@@ -198,6 +200,7 @@ fn examine(seen: &Observed, standby: &Standby, report: &mut Report) {
     }
     lost(seen, standby, report);
     judge_user_ranges(seen, standby, report);
+    judge_platforms(seen, standby, report);
     references::judge(seen, standby, report);
     needs::judge(seen, standby, report);
     images::judge(seen, standby, report);
@@ -223,6 +226,32 @@ fn judge_user_ranges(seen: &Observed, standby: &Standby, report: &mut Report) {
             Some(found) => report.add(Severity::Note, found.problem),
             None => {}
         }
+    }
+}
+
+/// Names the pods that would get another user because only one site is OpenShift.
+fn judge_platforms(seen: &Observed, standby: &Standby, report: &mut Report) {
+    let of_source = (seen.needs.source.as_ref()).and_then(|source| source.is_openshift);
+    let openshift = match (of_source, standby.is_openshift) {
+        (Some(true), false) => seen.source,
+        (Some(false), true) => seen.target,
+        _ => return,
+    };
+    let mut namespaces = BTreeSet::new();
+    for launch in &standby.objects.launches {
+        let (namespace, pod) = (launch.namespace(), launch.pod());
+        for (claim, has_user) in users::mounts(&pod) {
+            let is_protected = on_standby(&seen.data.volumes)
+                .any(|volume| volume.namespace == namespace && volume.pvc == claim);
+            if is_protected && !has_user {
+                namespaces.insert(namespace);
+            }
+        }
+    }
+    let other_user = |namespace: &str| users::other_user(namespace, seen.target, openshift);
+    let doubts = Vec::from_iter(namespaces.into_iter().map(other_user));
+    if let Some(open) = doubt::unsettled(&doubts, "disasterinstance", &seen.instance.metadata) {
+        report.add(Severity::OtherUser, open.message);
     }
 }
 

@@ -66,6 +66,8 @@ pub struct SourceNeeds {
     /// The ranges of those of its namespaces that have any.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub user_ranges: Vec<UserRanges>,
+    /// Whether its cluster is OpenShift. None if that was not read.
+    pub is_openshift: Option<bool>,
     pub denied: Denied,
 }
 

@@ -1,6 +1,7 @@
 //! The result of a check, and its messages.
 
 use farshore_common::conditions::Truth;
+use farshore_common::doubt;
 use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::needs::problems;
 use farshore_testudo_api::instance::reason;
@@ -31,6 +32,8 @@ pub enum Severity {
     Unread,
     /// A credential lacks the permission for a check.
     Denied,
+    /// The pods may not own their files, because only one site is OpenShift.
+    OtherUser,
     /// Worth knowing, and possible on a healthy cluster.
     Note,
 }
@@ -47,6 +50,7 @@ impl Severity {
             Self::NotCarried => (Truth::False, OBJECTS_NOT_CARRIED),
             Self::Unreachable | Self::Unread => (Truth::Unknown, reason::CHECK_FAILED),
             Self::Denied => (Truth::Unknown, reason::PERMISSION_MISSING),
+            Self::OtherUser => (Truth::Unknown, doubt::Kind::UserRange.as_str()),
             Self::Note => (Truth::True, reason::CHECKS_PASSED),
         }
     }

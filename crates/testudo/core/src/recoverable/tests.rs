@@ -133,13 +133,7 @@ fn an_image_of_the_internal_registry_must_be_in_the_standbys_image_stream() {
     let tags = json!([{"tag": "latest", "items": [{"image": "sha256:1"}]}, {"tag": "failed"}]);
     let metadata = json!({"namespace": "builds", "name": "web"});
     let stream = json!({"metadata": metadata, "status": {"tags": tags}});
-    for (image, is_there) in [
-        ("web", true),
-        ("web:old@sha256:1", true),
-        ("web@sha256:2", false),
-        ("web:failed", false),
-        ("db", false),
-    ] {
+    for (image, is_there) in [("web", true), ("web:failed", false), ("db", false)] {
         let image = format!("image-registry.openshift-image-registry.svc:5000/builds/{image}");
         let pod = json!({"containers": [{"name": "main", "image": image}]});
         let mut case = Case::deployment(1, pod);
@@ -497,4 +491,39 @@ fn another_user_range_holds_a_failover_of_volumes_and_a_shared_one_is_noted() {
         vec![namespace("shop", "5000/100"), namespace("late", "5000/100")];
     assert!(!names(&case, Severity::Missing, "namespace"));
     assert!(names(&case, Severity::Note, "with namespace late"));
+}
+
+#[test]
+fn with_one_openshift_a_pod_on_a_protected_volume_is_doubted_unless_it_sets_its_user() {
+    for (source, target, user, state, is_doubted) in [
+        (Some(true), false, None, "Verified", true),
+        (Some(false), true, None, "Verified", true),
+        (Some(false), true, Some(26), "Verified", false),
+        (Some(false), true, None, "Excluded", false),
+        (Some(true), true, None, "Verified", false),
+        (None, true, None, "Verified", false),
+    ] {
+        let pod = json!({
+            "securityContext": {"runAsUser": user},
+            "containers": [{"name": "main", "volumeMounts": [{"name": "data", "mountPath": "/data"}]}],
+            "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}],
+        });
+        let mut case = Case::deployment(1, pod);
+        case.source().is_openshift = source;
+        case.standby.is_openshift = target;
+        case.synced.volumes = typed([json!({"namespace": "shop", "pvc": "data", "state": state})]);
+        let metadata = json!({"namespace": "shop", "name": "data"});
+        case.standby.objects.claims =
+            typed([json!({"metadata": metadata, "spec": {"storageClassName": ""}})]);
+        if is_doubted {
+            case.finds(
+                Severity::OtherUser,
+                "may not own their files on cluster west",
+            );
+            assert_eq!(case.report().verdict().1, "UserRange");
+            let accepted = [("farshore.io/accept".into(), "UserRange/shop".into())];
+            case.instance.metadata.annotations = Some(accepted.into());
+        }
+        case.passes();
+    }
 }

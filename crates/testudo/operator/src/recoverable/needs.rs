@@ -1,6 +1,7 @@
 //! Keeps the record of an application's needs: a ConfigMap on the hub, which only its instance writes.
 
 use farshore_common::Cause;
+use farshore_runtime::needs::is_openshift;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::sync::Run;
 use farshore_testudo_api::{AppRestore, names};
@@ -151,8 +152,10 @@ async fn of_source(
     let served = served::kinds(cx, &reader.cluster, served::USUAL_AGE).await;
     let user_ranges =
         crate::application::user_ranges(cx, source, &instance.spec.namespaces).await?;
+    let is_openshift = !user_ranges.is_empty() && is_openshift(&reader.cluster).await?;
     Ok(SourceNeeds {
         user_ranges,
+        is_openshift: Some(is_openshift),
         unholdable: served.map(|it| it.unholdable.clone()).unwrap_or_default(),
         unheld: application.unheld(source),
         unheld_owners: application.unheld_owners(),

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use farshore_common::kind::Kind;
 use farshore_common::object::{name, namespace, phase};
+use farshore_common::users::UserRanges;
 use farshore_common::{Cause, CauseKind};
-use farshore_runtime::needs::unserved;
+use farshore_runtime::needs::{is_openshift, unserved};
 use farshore_testudo_api::DisasterInstance;
 use farshore_testudo_core::application::Application;
 use farshore_testudo_core::recoverable::{
@@ -46,9 +47,11 @@ pub(super) async fn read(
             .iter()
             .filter(|claim| phase(claim) == "Bound"),
     );
+    let has_ranges = (found.iter().flatten()).any(|it: &Value| UserRanges::read(it).is_some());
     let image_namespaces = objects.image_namespaces();
     let image_namespaces = Vec::from_iter(image_namespaces.iter().map(String::as_str));
-    let (image_streams, all_namespaces, absent, trials, pods, volumes) = try_join!(
+    let (is_openshift, image_streams, all_namespaces, absent, trials, pods, volumes) = try_join!(
+        async { Ok::<_, Cause>(has_ranges && is_openshift(cluster).await?) },
         reader.list(kinds::IMAGE_STREAM, &image_namespaces),
         all_namespaces(cluster, seen.needs),
         reader.absent(references, &objects),
@@ -69,6 +72,7 @@ pub(super) async fn read(
         lacks_exec: lacks_exec(cx, cluster, seen.instance, held).await?,
         namespaces: found.into_iter().flatten().collect(),
         all_namespaces,
+        is_openshift,
         workloads: held.workloads.iter().map(|w| w.key(&w.namespace)).collect(),
         objects,
         trials,

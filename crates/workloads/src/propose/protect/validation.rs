@@ -300,6 +300,7 @@ impl<'a> Validator<'a> {
             return not_read();
         };
         let found = index.get(&(need.namespace.as_str(), need.name.as_str()));
+        let found = found.filter(|object| need.is_met_by(object));
         seen(found.map(|_| Found {
             version: String::new(),
             copied_from: None,

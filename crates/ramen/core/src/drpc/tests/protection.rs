@@ -210,6 +210,28 @@ fn a_ceph_pool_is_a_doubt_until_the_standby_maps_it() {
 }
 
 #[test]
+fn with_one_openshift_the_users_of_pods_are_a_doubt_unless_the_capture_sets_them() {
+    for (openshift, other) in [("east", "west"), ("west", "east")] {
+        let mut env = DrpcEnv::deployed();
+        env.details(openshift).has_user_ranges = true;
+        env.run();
+        let cause = format!("only cluster {openshift} ");
+        env.assert_says(RECOVERABLE, "Unknown UserRange", &cause);
+        env.assert_says(PROTECTED, "True", "");
+
+        env.details(other).has_user_ranges = true;
+        env.run();
+        assert_eq!(env.says(RECOVERABLE), "");
+
+        env.details(other).has_user_ranges = false;
+        let primary = env.details("east");
+        primary.namespaces_with_set_users = vec![primary.protected_pvcs[0].namespace.clone()];
+        env.run();
+        assert_eq!(env.says(RECOVERABLE), "");
+    }
+}
+
+#[test]
 fn another_finding_hides_no_doubt() {
     let mut env = DrpcEnv::deployed();
     env.details("east").unselected_pvcs = vec!["ns/cache".into()];

@@ -3,20 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::helm::Releases;
+use farshore_common::internal_registry::Image;
 use farshore_common::needs::{Api, References, Workload};
-use farshore_common::object::{controller, has_finished, items, name, namespace, text};
+use farshore_common::object::{annotation, controller, has_finished, items, name, namespace, text};
 use farshore_common::pod::{Need, Reference};
-use farshore_common::{ObjectRef, once};
+use farshore_common::{ObjectRef, once, users};
 use k8s_openapi::api::networking::v1::Ingress;
 use k8s_openapi::api::rbac::v1::RoleBinding;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::super::contents::Contents;
-use crate::kinds::{DEFINITION, PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS};
+use crate::kinds::{DEFINITION, IMAGE_STREAM, PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS};
 
-/// The versions of Kubernetes' own workloads. An operator may complete the template of its kind in any way.
-const WORKLOAD_VERSIONS: [&str; 3] = ["v1", "apps/v1", "batch/v1"];
+/// The versions of Kubernetes' and OpenShift's own workloads. An operator may complete the template of its kind in any way.
+const WORKLOAD_VERSIONS: [&str; 4] = ["v1", "apps/v1", "batch/v1", "apps.openshift.io/v1"];
 
 /// What is kept of a capture.
 #[derive(Clone, Debug, Default)]
@@ -27,8 +28,12 @@ pub struct Captured {
     references: References,
     apis: BTreeSet<Api>,
     pub(super) releases: Releases,
-    /// The registries that are Services of the cluster, each with the workloads that pull from it.
-    pub(super) internal_registries: BTreeMap<String, BTreeSet<String>>,
+    /// The images of the internal registry, each with whether a workload cannot start without it, and with its workloads.
+    images: BTreeMap<Image, (bool, BTreeSet<String>)>,
+    /// The ImageStreams that import from another registry, which they repeat after a restore.
+    importing: BTreeSet<ObjectRef>,
+    /// Each namespace with a pod that mounts a PVC, and whether all of those set their users.
+    sets_users: BTreeMap<String, bool>,
 }
 
 impl Captured {
@@ -44,6 +49,11 @@ impl Captured {
             && api.group != farshore_ramen_api::GROUP
         {
             self.apis.insert(api);
+        }
+        let imports = |tag: &Value| tag["from"]["kind"] == "DockerImage";
+        if kind == IMAGE_STREAM.kind && items(&object["spec"]["tags"]).any(imports) {
+            self.importing
+                .insert(ObjectRef::new(kind, namespace(object), name(object)));
         }
         // These refuse any other kind.
         if let Ok(ingress) = Ingress::deserialize(object) {
@@ -69,12 +79,16 @@ impl Captured {
             }
             self.references.add(reference, need, &user);
         }
-        let spec = &pod["spec"];
-        for container in items(&spec["initContainers"]).chain(items(&spec["containers"])) {
-            if let Some(registry) = internal_registry(text(&container["image"])) {
-                let users = self.internal_registries.entry(registry.into());
-                users.or_default().insert(user.clone());
-            }
+        let is_essential =
+            !workload.is_batch() && workload.replicas() > 0 && !has_image_trigger(&workload.object);
+        for image in Image::of_pod(&pod) {
+            let (essential, workloads) = self.images.entry(image).or_default();
+            *essential |= is_essential;
+            workloads.insert(user.clone());
+        }
+        for (_, has_user) in users::mounts(&pod) {
+            let home = workload.namespace().to_owned();
+            *self.sets_users.entry(home).or_insert(true) &= has_user;
         }
         // A StatefulSet would recreate these empty.
         for ordinal in workload.ordinals() {
@@ -92,6 +106,26 @@ impl Captured {
             it.kind == PERSISTENT_VOLUME_CLAIM || !self.has(it.kind.kind, &it.namespace, &it.name)
         });
         all
+    }
+
+    /// The images of the internal registry, each with whether the standby must have it beforehand, and with its workloads.
+    pub(super) fn images(&self) -> impl Iterator<Item = (&Image, bool, &BTreeSet<String>)> {
+        self.images
+            .iter()
+            .map(|(image, (is_essential, workloads))| {
+                let stream = ObjectRef::new(IMAGE_STREAM.kind, &image.namespace, &image.stream);
+                (
+                    image,
+                    *is_essential && !self.importing.contains(&stream),
+                    workloads,
+                )
+            })
+    }
+
+    /// The namespaces in which it has pods with PVCs, and only ones that set their users.
+    pub(super) fn namespaces_with_set_users(&self) -> Vec<String> {
+        let all = self.sets_users.iter().filter(|(_, is_set)| **is_set);
+        all.map(|(home, _)| home.clone()).collect()
     }
 
     /// Its custom resources, unless it has their CRDs.
@@ -123,12 +157,10 @@ fn has_ephemeral_volume(pod: &Value, class: &str) -> bool {
     })
 }
 
-/// The registry of an image, if it is a Service, as OpenShift's is. On the other cluster that name leads to another registry.
-fn internal_registry(image: &str) -> Option<&str> {
-    let (registry, _) = image.split_once('/')?;
-    let host = registry.split(':').next()?;
-    let is_service = host.trim_end_matches(".cluster.local").ends_with(".svc");
-    is_service.then_some(registry)
+/// Whether OpenShift replaces a workload's image with the newest of an ImageStream, which may be another on the standby.
+fn has_image_trigger(workload: &Value) -> bool {
+    !annotation(workload, "image.openshift.io/triggers").is_empty()
+        || items(&workload["spec"]["triggers"]).any(|trigger| trigger["type"] == "ImageChange")
 }
 
 /// A workload stands for the ReplicaSets, Jobs and pods that it controls.

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 pub use captured::Captured;
 use farshore_common::conditions::Truth;
+use farshore_common::internal_registry::Image;
 use farshore_common::inventory::Id;
 use farshore_common::meta::annotation;
 use farshore_common::needs::{Api, References, problems};
@@ -37,6 +38,9 @@ const OF_CLUSTER: [Kind; 6] = [
     kinds::CLUSTER_ROLE,
 ];
 
+/// The kind of a needed object that is an image of the internal registry.
+const IMAGE: &str = "Image";
+
 /// What was read for the check.
 #[derive(Clone, Debug, Default)]
 pub struct Check {
@@ -50,6 +54,8 @@ pub struct Check {
     pub unserved: Vec<Api>,
     /// Its objects that the cluster lacks.
     pub absent: BTreeSet<Reference>,
+    /// Its images that the cluster's internal registry lacks.
+    pub absent_images: BTreeSet<Image>,
     /// Why not all of this could be read.
     pub error: Option<Cause>,
 }
@@ -88,6 +94,14 @@ pub fn reference(object: &NeededObject) -> Option<Reference> {
     Some(Reference::new(kind, "", &object.name))
 }
 
+/// None for any other kind of need.
+pub fn image(object: &NeededObject) -> Option<Image> {
+    if object.kind != IMAGE {
+        return None;
+    }
+    Image::parse(&object.name)
+}
+
 impl Observed {
     /// The namespaces in which a running primary sees a PVC that no VRG protects.
     pub fn partly_protected(&self) -> BTreeSet<String> {
@@ -107,6 +121,7 @@ impl Observed {
 pub(super) fn run(pass: &mut Pass) {
     let o = pass.o;
     let (mut reason, mut all) = ("PartlyProtected", Vec::new());
+    pass.status.has_user_ranges = o.has_user_ranges();
     if !o.is_primary() {
         pass.status.needs = o.asked_needs();
         (reason, all) = ("StandbyIncomplete", lacking(o));
@@ -117,8 +132,10 @@ pub(super) fn run(pass: &mut Pass) {
     } else if o.is_home() {
         if let Some(captured) = &o.needs.captured {
             pass.status.needs = of_cluster(o, captured);
+            pass.status.namespaces_with_set_users = captured.namespaces_with_set_users();
         } else if o.vrg.spec.kube_object_protection.is_none() {
             pass.status.needs = None;
+            pass.status.namespaces_with_set_users.clear();
         }
         user_ranges::report(pass);
         all.extend(terminating(o).map(Finding::warning));
@@ -168,6 +185,16 @@ fn of_cluster(o: &Observed, captured: &Captured) -> Option<Needs> {
             });
         }
     }
+    for (image, essential, workloads) in captured.images() {
+        if !image.is_accepted(&o.vrg.metadata) {
+            objects.push(NeededObject {
+                kind: IMAGE.into(),
+                name: image.reference.clone(),
+                essential,
+                needed_by: words::list(&Vec::from_iter(workloads)),
+            });
+        }
+    }
     let apis = captured.apis().filter(|api| {
         let crd = Id::new(kinds::DEFINITION.kind, "", &api.resource());
         !(o.ignores(&crd.name) || o.accepts(&crd))
@@ -200,9 +227,15 @@ fn lacking(o: &Observed) -> Vec<Finding> {
         ));
     }
     for object in o.asked_needs().unwrap_or_default().objects {
+        let is_certain = object.essential && restores_all && is_discovered;
+        if let Some(absent) = image(&object).filter(|it| o.needs.absent_images.contains(it)) {
+            all.push(Finding {
+                is_certain,
+                ..Finding::warning(absent.missing(&object.needed_by, target))
+            });
+        }
         if let Some(absent) = reference(&object).filter(|it| o.needs.absent.contains(it)) {
             let problem = problems::lacks(source, target, &absent, &object.needed_by);
-            let is_certain = object.essential && restores_all && is_discovered;
             all.push(Finding::of_need(&absent.to_string(), problem, is_certain));
         }
     }
@@ -264,18 +297,6 @@ fn left_out(o: &Observed) -> Vec<Finding> {
                 written.contains(&it),
             );
         }
-    }
-    for (registry, users) in captured.iter().flat_map(|it| &it.internal_registries) {
-        let fact = format!(
-            "The images of {} are not replicated",
-            words::list(&Vec::from_iter(users))
-        );
-        let problem = Problem::new(
-            fact,
-            format!("each cluster has its own registry {registry}"),
-        )
-        .advise("Push them to that of the other cluster");
-        report(format!("Registry {registry}"), problem, false);
     }
     if let Some(captured) = captured.filter(|_| is_filtered) {
         let here = annotation(&o.vrg.metadata, DESTINATION);

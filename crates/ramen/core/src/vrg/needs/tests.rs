@@ -3,6 +3,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::stored::Pvc;
+use crate::vrg::inventory::tests::discovered;
 use crate::vrg::tests::typed;
 
 fn object(version: &str, kind: &str, name: &str, mut rest: Value) -> Value {
@@ -62,13 +63,11 @@ fn a_capture_needs_what_it_would_start_with_and_does_not_contain() {
 }
 
 #[test]
-fn the_classes_of_templates_and_the_images_of_an_internal_registry_are_named() {
-    const REGISTRY: &str = "image-registry.openshift-image-registry.svc:5000";
+fn the_classes_of_templates_are_needed() {
     let claim =
         |class: &str| json!({"metadata": {"name": "data"}, "spec": {"storageClassName": class}});
     let pod = json!({
-        "initContainers": [{"image": format!("{REGISTRY}/shop/migrate")}],
-        "containers": [{"image": "registry.example/db"}, {"image": "library.svc"}],
+        "containers": [{"image": "registry.example/db"}],
         "volumes": [{"name": "scratch", "ephemeral": {"volumeClaimTemplate": claim("local")}}],
     });
     let set = json!({"spec": {"template": {"spec": pod}, "volumeClaimTemplates": [claim("old")]}});
@@ -77,16 +76,7 @@ fn the_classes_of_templates_and_the_images_of_an_internal_registry_are_named() {
         "statefulsets.apps",
         &object("apps/v1", "StatefulSet", "db", set),
     );
-
-    let vrg = |annotations: Value| {
-        let spec = json!({"pvcSelector": {}, "replicationState": "primary", "s3Profiles": []});
-        let metadata = json!({"namespace": "shop", "name": "shop", "annotations": annotations});
-        let vrg = json!({"metadata": metadata, "spec": spec});
-        let mut o = Observed::new(typed(vrg), "ramen-system", Default::default());
-        o.needs.captured = Some(Arc::new(captured.clone()));
-        o
-    };
-    let classes = of_cluster(&vrg(json!({})), &captured).unwrap().objects;
+    let classes = of_cluster(&discovered(), &captured).unwrap().objects;
     assert_eq!(
         Vec::from_iter(
             classes
@@ -98,13 +88,69 @@ fn the_classes_of_templates_and_the_images_of_an_internal_registry_are_named() {
             ("StorageClass", "old", false)
         ]
     );
-    let need = format!("Registry {REGISTRY}");
-    let found = left_out(&vrg(json!({})));
-    assert_eq!(
-        Vec::from_iter(found.iter().map(|it| (&*it.need, it.is_certain))),
-        [(&*need, false)]
-    );
-    assert!(left_out(&vrg(json!({IGNORE_NEEDS: need}))).is_empty());
+}
+
+#[test]
+fn an_image_that_the_standbys_registry_lacks_is_named_and_certain_unless_openshift_may_bring_one() {
+    let reference = format!("{}:5000/shop/web", farshore_common::internal_registry::HOST);
+    let containers = json!([{"image": reference}, {"image": "registry.example/db"}]);
+    for (trigger, from, is_certain) in [
+        ("ConfigChange", "ImageStreamTag", true),
+        ("ImageChange", "ImageStreamTag", false),
+        ("ConfigChange", "DockerImage", false),
+    ] {
+        let spec = json!({"triggers": [{"type": trigger}], "template": {"spec": {"containers": containers}}});
+        let config = object(
+            "apps.openshift.io/v1",
+            "DeploymentConfig",
+            "web",
+            json!({"spec": spec}),
+        );
+        let tags = json!({"spec": {"tags": [{"from": {"kind": from}}]}});
+        let stream = object("image.openshift.io/v1", "ImageStream", "web", tags);
+        let mut captured = Captured::default();
+        captured.add("deploymentconfigs.apps.openshift.io", &config);
+        captured.add("imagestreams.image.openshift.io", &stream);
+
+        let (mut primary, mut standby) = (discovered(), discovered());
+        let needs = of_cluster(&primary, &captured).unwrap();
+        let images = BTreeSet::from_iter(needs.objects.iter().filter_map(image));
+        let mut vrg = json!(standby.vrg);
+        vrg["spec"]["replicationState"] = json!("secondary");
+        vrg["spec"]["primaryReport"] = json!({"needs": needs});
+        standby.vrg = typed(vrg);
+        assert!(lacking(&standby).is_empty());
+        standby.needs.absent_images = images;
+        let found = lacking(&standby);
+        assert_eq!(found.len(), 1);
+        assert_eq!(found[0].is_certain, is_certain, "{trigger} {from}");
+        assert!(found[0].problem.to_string().contains(&reference));
+
+        let accepted = [("farshore.io/accept".into(), "ImageStream/web".into())];
+        primary.vrg.metadata.annotations = Some(accepted.into());
+        assert!(of_cluster(&primary, &captured).unwrap().objects.is_empty());
+    }
+}
+
+#[test]
+fn a_namespace_has_set_users_if_its_capture_has_pods_with_pvcs_and_all_set_one() {
+    let mut captured = Captured::default();
+    let mut add = |name: &str, user: Option<i64>, volume: &str| {
+        let pod = json!({
+            "securityContext": {"runAsUser": user},
+            "containers": [{"volumeMounts": [{"name": "data"}]}],
+            "volumes": [{"name": "data", volume: {"claimName": "data"}}],
+        });
+        let rest = json!({"spec": {"template": {"spec": pod}}});
+        captured.add(
+            "deployments.apps",
+            &object("apps/v1", "Deployment", name, rest),
+        );
+        captured.namespaces_with_set_users()
+    };
+    assert!(add("web", None, "emptyDir").is_empty());
+    assert_eq!(add("db", Some(26), "persistentVolumeClaim"), ["shop"]);
+    assert!(add("cache", None, "persistentVolumeClaim").is_empty());
 }
 
 #[test]

@@ -80,6 +80,16 @@ fn what_the_standby_lacks_is_told_until_it_is_there() {
 }
 
 #[test]
+fn an_image_that_the_standbys_internal_registry_lacks_is_missing_and_not_copied() {
+    let image = format!("{}:5000/os/tools", farshore_common::internal_registry::HOST);
+    let mut world = refers(json!([{"name": "a", "containerDisk": {"image": image}}]));
+    assert!(copies(&world).is_empty());
+    world.settle();
+    let (_, _, message) = world.says("DependenciesMissing").unwrap();
+    assert!(message.contains(&format!("cluster west has no image {image}")));
+}
+
+#[test]
 fn a_vm_starts_without_what_is_optional() {
     let volumes = json!([{"name": "a", "configMap": {"name": "conf", "optional": true}}]);
     let mut world = refers(volumes);
