@@ -45,6 +45,7 @@ pub mod schedule;
 pub mod scheduling;
 pub mod seen;
 pub mod service;
+pub mod serving_certificate;
 pub mod snapshot;
 pub mod spelling;
 pub mod status;

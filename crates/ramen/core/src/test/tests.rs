@@ -559,3 +559,14 @@ fn an_application_in_another_namespace_is_tested_only_if_its_drpc_allows_that() 
         assert_eq!(why.is_some(), is_refused, "{used}: {why:?}");
     }
 }
+
+#[test]
+fn the_copy_of_a_deployment_config_lacks_the_marks_for_which_oadp_scales_it_to_zero() {
+    let annotations = json!({"oadp.openshift.io/pods-have-volumes": "true", "team": "shop"});
+    let fields = json!({"metadata": {"annotations": annotations}, "spec": {"replicas": 2}});
+    let resource = "deploymentconfigs.apps.openshift.io";
+    let version = version_of(vec![captured(resource, "DeploymentConfig", "db", fields)]);
+    let copy = &version.objects[0].1;
+    assert_eq!(copy["metadata"]["annotations"], json!({"team": "shop"}));
+    assert_eq!(copy["spec"]["replicas"], 2);
+}

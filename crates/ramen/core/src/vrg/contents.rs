@@ -6,15 +6,16 @@ use std::sync::Arc;
 use farshore_common::inventory::{Class, Id, Inventory, Item, Resource, Rule, Rules, content};
 use farshore_common::needs::UsedFields;
 use farshore_common::object::{
-    controller, finalizers, has_finished, items, name, namespace, text, uid,
+    controller, finalizers, has_finished, items, label, name, namespace, text, uid,
 };
 use farshore_common::route::ROUTES;
+use farshore_common::serving_certificate;
 use farshore_common::text::fits;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::accounts;
-use crate::kinds::{SECRET, SERVICE_ACCOUNT};
+use crate::kinds::{POD, SECRET, SERVICE_ACCOUNT};
 
 /// Derived kinds that only report on their cluster, and OpenShift's second names for other kinds. Any other may have an
 /// object that nothing would recreate.
@@ -44,6 +45,8 @@ const RUNS_PODS: [&str; 3] = [
 const SEALED_SECRETS: &str = "sealedsecrets.bitnami.com";
 /// The resource of OpenShift's DeploymentConfigs.
 pub(crate) const DEPLOYMENT_CONFIGS: &str = "deploymentconfigs.apps.openshift.io";
+/// Label of a pod: the name of its DeploymentConfig.
+pub(super) const OF_DEPLOYMENT_CONFIG: &str = "deploymentconfig";
 /// Part of the annotations of Velero's restore hooks. They run only in a pod that Velero has restored.
 pub(crate) const RESTORE_HOOK: &str = "hook.restore.velero.io/";
 
@@ -69,8 +72,8 @@ pub struct Contents {
     accounts: BTreeMap<String, Value>,
     /// The owner references of objects, by their UID.
     references: BTreeMap<String, Vec<Value>>,
-    /// The Routes and DeploymentConfigs by their UID, each with its resource.
-    changed_by_oadp: BTreeMap<String, (&'static str, Value)>,
+    /// The objects that a restore on OpenShift modifies, by their resource and UID.
+    of_openshift: BTreeMap<String, BTreeMap<String, Value>>,
 }
 
 /// A Secret to create with a reference to its owner, which Velero would drop. Its controller would then refuse to update it.
@@ -144,23 +147,19 @@ impl Contents {
             self.accounts.insert(uid(&object).into(), object);
         } else if resource == SECRET.plural && controller(&object).is_some() {
             self.secrets.push(object);
-        } else if let Some(known) = [ROUTES, DEPLOYMENT_CONFIGS]
-            .into_iter()
-            .find(|it| *it == resource)
+        } else if [ROUTES, DEPLOYMENT_CONFIGS].contains(&resource)
+            || (resource == POD.plural && !label(&object, OF_DEPLOYMENT_CONFIG).is_empty())
+            || serving_certificate::owner(&object).is_some()
         {
-            self.changed_by_oadp
-                .insert(uid(&object).into(), (known, object));
+            let all = self.of_openshift.entry(resource.into()).or_default();
+            all.insert(uid(&object).into(), object);
         }
     }
 
-    /// The objects that OADP's plugin may change in a restore, each with its resource.
-    pub(super) fn changed_by_oadp(&self) -> impl Iterator<Item = &(&'static str, Value)> {
-        self.changed_by_oadp.values()
-    }
-
-    /// Whether it has a pod that no captured controller would recreate.
-    pub(super) fn has_pod_to_restore(&self) -> bool {
-        (self.derived.get("pods")).is_some_and(|needed| !needed.is_subset(&self.uids))
+    /// Its Routes, its DeploymentConfigs, their pods, or the Secrets that are serving certificates.
+    pub(super) fn of_openshift(&self, resource: &str) -> Vec<&Value> {
+        let all = self.of_openshift.get(resource);
+        all.into_iter().flat_map(BTreeMap::values).collect()
     }
 
     /// The [`content_digest`] of an object of a per-site kind.
@@ -258,10 +257,15 @@ pub(super) fn content_digest(rule: &Rule, object: &Value) -> String {
     farshore_common::digest::of(&compared)
 }
 
+/// Whether a pod has one of Velero's restore hooks.
+pub(super) fn has_restore_hook(pod: &Value) -> bool {
+    let annotations = pod["metadata"]["annotations"].as_object();
+    (annotations.into_iter().flatten()).any(|(key, _)| key.contains(RESTORE_HOOK))
+}
+
 /// The UID of the controller that would create an equal object.
 pub(crate) fn recreator(object: &Value) -> Option<&str> {
-    let annotations = object["metadata"]["annotations"].as_object();
-    if (annotations.into_iter().flatten()).any(|(key, _)| key.contains(RESTORE_HOOK)) {
+    if has_restore_hook(object) {
         return None;
     }
     let owner = controller(object)?;

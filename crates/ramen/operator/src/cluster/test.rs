@@ -3,14 +3,15 @@
 use std::io;
 
 use farshore_common::converge::{Decided, Outcome, Reads};
-use farshore_common::meta;
+use farshore_common::{meta, serving_certificate};
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::config::CLUSTER;
 use farshore_ramen_api::test::{FINALIZER, VolumeReplicationGroupTest};
 use farshore_ramen_core::test::site::{self, Done, Step};
-use farshore_ramen_core::test::{Observed, Version};
+use farshore_ramen_core::test::{CapturedObject, Observed, Version};
 use farshore_ramen_core::vrg::{self, Reading};
 use farshore_runtime::converge;
+use farshore_runtime::needs::is_openshift;
 use farshore_runtime::reconcile::Requeue;
 use farshore_velero::stored::{each_file, pack, resource_at};
 use serde_json::Value;
@@ -112,6 +113,14 @@ async fn write_version(cx: &Context, o: &Observed) -> Result<Done, String> {
             Ok(())
         });
         unpacked.map_err(|why| failed(format!("{key} is corrupt ({why})")))?;
+    }
+    // OpenShift issues its own for the copy's Services.
+    let is_issued = |it: &CapturedObject| serving_certificate::owner(&it.object).is_some();
+    if objects.iter().any(is_issued) {
+        let cluster = cx.frame.home();
+        if (is_openshift(&cluster).await).map_err(|why| why.to_string())? {
+            objects.retain(|it| !is_issued(it));
+        }
     }
     let rules = cx.frame.kind_rules().await;
     let version = Version::new(objects, &rules, &o.status.namespaces);

@@ -8,6 +8,7 @@ mod batch;
 pub mod binder;
 pub mod binding;
 mod by_hand;
+mod certificates;
 mod claim_labels;
 pub mod clones;
 pub mod controllers;
@@ -116,6 +117,8 @@ pub struct Target {
     pub namespaces: Vec<Value>,
     /// All namespaces. Read only if [`namespaces::needs_all`].
     pub all_namespaces: Vec<Value>,
+    /// Whether the cluster is OpenShift. Read only if the backup has serving certificates.
+    pub is_openshift: bool,
     /// Pods in the namespaces that are restored into.
     pub pods: Vec<Pod>,
     /// PVCs there.

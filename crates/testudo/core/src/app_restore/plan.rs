@@ -8,7 +8,7 @@ use farshore_common::object::{
     annotation, has_finished, is_deleted, is_owned_by, items, matches, name, namespace, phase,
     text, volumes_of,
 };
-use farshore_common::storage;
+use farshore_common::{serving_certificate, storage};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, Volume, VolumeState};
 use farshore_testudo_api::restore_policy::{JsonPatch, ResourceModifierRule};
 use farshore_testudo_api::velero::{COMPLETED, RestoreSpec};
@@ -35,6 +35,8 @@ pub struct Contents {
     pub others: BTreeMap<String, Vec<Value>>,
     /// For each Secret and ConfigMap, by its path in the archive: a digest of all that `others` may lack of it.
     pub data_digests: BTreeMap<String, String>,
+    /// The Secrets of OpenShift's service CA, as in `others`, each with the reference to its Service.
+    pub serving_certificates: Vec<(Value, Value)>,
     /// Its PodVolumeBackups.
     pub volume_backups: Vec<Value>,
     /// Each namespaced resource in it, such as `certificates.cert-manager.io`, with its namespace.
@@ -85,10 +87,13 @@ impl Contents {
         if matches!(resource, "secrets" | "configmaps") {
             self.data_digests
                 .insert(path.into(), data_digest(object.clone()));
+            let service = serving_certificate::owner(&object);
             // An annotation can repeat the data.
             let metadata = ["name", "namespace", "uid", "labels", "ownerReferences"]
                 .map(|field| (field, object["metadata"][field].clone()));
             object = json!({"apiVersion": object["apiVersion"], "kind": object["kind"], "metadata": BTreeMap::from(metadata)});
+            self.serving_certificates
+                .extend(service.map(|service| (object.clone(), service)));
         }
         if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
             metadata.remove("managedFields");

@@ -19,8 +19,8 @@ use super::placement::{self, Placements};
 use super::plan::{mapped, only_for, takes};
 use super::redirect::Redirects;
 use super::{
-    Pass, Plan, Step, Target, batch, binding, drill_copy, endpoints, left_out, prune, route_hosts,
-    scan, skeleton, vm_routes,
+    Pass, Plan, Step, Target, batch, binding, certificates, drill_copy, endpoints, left_out, prune,
+    route_hosts, scan, skeleton, vm_routes,
 };
 use crate::copies::velero_timeout;
 use crate::kinds;
@@ -214,6 +214,9 @@ impl Pass<'_> {
             rules.extend(endpoints::rules(&plan.contents));
             rules.extend(batch::rules(&plan.contents));
             rules.extend(route_hosts::rules(spec, &plan.contents));
+        }
+        if target.is_openshift {
+            rules.extend(certificates::rules(&plan.contents));
         }
         let workloads = skeleton::WORKLOADS
             .into_iter()

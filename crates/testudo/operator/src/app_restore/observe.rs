@@ -7,6 +7,7 @@ use farshore_common::projection::{Claim, Pod};
 use farshore_common::storage::Volume;
 use farshore_common::text::given;
 use farshore_common::{CauseKind, Seen};
+use farshore_runtime::needs::is_openshift;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, reason};
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::{
@@ -137,6 +138,9 @@ async fn target(
             .await?;
             if namespaces::needs_all(&spec.template, plan, &target) {
                 target.all_namespaces = cluster.json(kinds::NAMESPACE, "").list("").await?;
+            }
+            if !plan.contents.serving_certificates.is_empty() {
+                target.is_openshift = is_openshift(cluster).await?;
             }
             read_workloads(cluster, &plan.namespaces, &mut target).await?;
             if spec.standby.is_some() {

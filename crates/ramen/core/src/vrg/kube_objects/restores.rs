@@ -274,7 +274,10 @@ pub(super) fn warnings(o: &Observed, main: &Value, group: &Group) -> Vec<String>
         own.push(format!("{}:{owner}", secret.owner.kind));
     }
     let all = earlier.into_iter().flatten().chain([main]);
+    let of_pods =
+        (o.needs.restoring.iter()).flat_map(|it| modifiers::warnings(&it.contents, group));
     all.filter_map(|it| velero::warnings(o, it, group, &own))
+        .chain(of_pods)
         .collect()
 }
 
