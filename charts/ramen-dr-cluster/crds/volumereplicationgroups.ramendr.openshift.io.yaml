@@ -339,7 +339,9 @@ spec:
                           type: string
                         type: array
                       objects:
-                        description: The cluster-scoped objects that it names.
+                        description: >-
+                          The cluster-scoped objects that it names. The kind Image stands for an image of
+                          OpenShift's internal registry.
                         items:
                           description: A cluster-scoped object.
                           properties:
@@ -956,6 +958,9 @@ spec:
                   runFinalSync has been processed. The last data is replicated when the volumes
                   are demoted.
                 type: boolean
+              hasUserRanges:
+                description: Whether its namespaces have OpenShift's user ranges.
+                type: boolean
               inventory:
                 description: The application's objects when this cluster last ran it.
                 nullable: true
@@ -1458,6 +1463,11 @@ spec:
                 description: "On a primary with the interval `0m`: whether the storage reports the state of its link, and a sync, for every PVC."
                 nullable: true
                 type: boolean
+              namespacesWithSetUsers:
+                description: "On a primary: the namespaces in whose last capture every pod with a PVC sets its user."
+                items:
+                  type: string
+                type: array
               needs:
                 description: "On a primary: what its last capture needs of a cluster. On a secondary: what it has checked its cluster for."
                 nullable: true
@@ -1488,7 +1498,9 @@ spec:
                       type: string
                     type: array
                   objects:
-                    description: The cluster-scoped objects that it names.
+                    description: >-
+                      The cluster-scoped objects that it names. The kind Image stands for an image of
+                      OpenShift's internal registry.
                     items:
                       description: A cluster-scoped object.
                       properties:
