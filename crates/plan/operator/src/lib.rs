@@ -84,10 +84,11 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             &cx.frame,
             Metrics::new(move || metrics::read(cached.clone())),
         );
-        let admission = beside(
+        // On the heap: it is large, and each future around it would have a copy on the stack.
+        let admission = Box::pin(beside(
             certificate::keep(&cx.frame),
             serve::webhooks(&process, webhooks::all(&cx.frame)),
-        );
+        ));
         let led = Box::pin(leader::lead(&process, OPERATOR, async {
             Definitions::new(crds()).bootstrap(&cx.frame).await?;
             let plans = Controller::new(&cx, |cx, plan| Box::pin(reconcile_plan(cx, plan)));

@@ -26,7 +26,7 @@ pub(super) async fn answer(look: &Look, asked: Asked<FailoverRequest>) -> Verdic
         && verdict.refusal.is_none()
     {
         // A plan takes many reads. With slow API servers the verdict is returned without it.
-        let lines = timeout_at(deadline, planned(&look.hub, new)).await;
+        let lines = timeout_at(deadline, Box::pin(planned(&look.hub, new))).await;
         let lines = lines.unwrap_or_else(|_| {
             Err(ReconcileError::new(
                 "the API servers are too slow for a preview within the webhook's timeout",
