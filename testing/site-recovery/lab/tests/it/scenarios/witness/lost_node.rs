@@ -64,6 +64,8 @@ async fn the_group_fails_over_if_the_node_is_not_out_of_service_in_time() {
     let errors = "wire server-error --on hub --to east --percent 100 --for 3s";
     lab.fault(errors).await.unwrap();
     pass(40).await;
-    assert_eq!(failovers(&lab).await.len(), 1, "the wait has restarted");
-    assert_taken_over(&lab, &vms).await;
+    let [request] = &failovers(&lab).await[..] else {
+        panic!("the failed reads have restarted the wait");
+    };
+    assert_lossless(&lab, text(&request["metadata"]["name"]), &vms).await;
 }
