@@ -225,8 +225,7 @@ fn nothing_of_ours_is_left(t: &Terminal) -> String {
     let left = t.does(
         "for cluster in hub east west; do
           kubectl --context $cluster get -A -o name namespaces,secrets,configmaps,deployments,daemonsets,clusterroles,clusterrolebindings,crds
-        done
-        kubectl get -A -o name manifestworks",
+        done",
     );
     let ours = [
         "site-recovery",
@@ -290,5 +289,6 @@ fn a_namespaces_administrator_protects_tests_and_relocates_with_ramen() {
     team.dr("unprotect drpc/billing --yes --wait", &["Deleted"]);
     t.does("kubectl dr uninstall --site east --site west --yes");
     nothing_of_ours_is_left(&t);
+    assert_eq!(t.does("kubectl get -A -o name manifestworks"), "");
     assert!(t.close());
 }
