@@ -42,7 +42,6 @@ impl Engine {
     pub fn clusters(self) -> &'static [Cluster] {
         match self {
             Self::Ramen if ramen_has_nodes() => &Cluster::SITES,
-            Self::SiteRecovery if REGISTRY.is_set() => &Cluster::SITES,
             Self::SiteRecovery | Self::Ramen => &Cluster::ALL,
             Self::Testudo => &Cluster::SITES,
         }
@@ -66,7 +65,7 @@ pub const APPLICATIONS: Setting = Setting("applications");
 pub const VOLSYNC: Setting = Setting("volsync");
 /// The same, with Ceph, ceph-csi and csi-addons in place of TopoLVM and VolSync.
 pub const CEPH: Setting = Setting("ceph");
-/// The nodes have none of Farshore's images, and pull them from a registry. East is also the hub.
+/// The nodes have none of Farshore's images, and pull them from a registry.
 pub const REGISTRY: Setting = Setting("registry");
 /// The database's client commits without a pause, so that a power cut meets a write.
 pub const FULL_LOAD: Setting = Setting("full-load");
@@ -120,7 +119,6 @@ impl Cluster {
     pub fn nodes(self) -> impl Iterator<Item = Node> {
         let count = match (Engine::current(), self) {
             (Engine::SiteRecovery, Self::East) if !SINGLE_NODES.is_set() => 2,
-            (Engine::SiteRecovery, Self::Hub) if REGISTRY.is_set() => 0,
             (Engine::Ramen, Self::West) if ramen_has_nodes() => 1,
             (Engine::Testudo, Self::Hub) | (Engine::Ramen, Self::Hub | Self::West) => 0,
             _ => 1,

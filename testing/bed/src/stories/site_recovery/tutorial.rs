@@ -5,7 +5,7 @@ use anyhow::{Context, ensure};
 use super::user::show;
 use super::{checks, manual};
 use crate::api::{Api, CORE, is_ready, items, name, text};
-use crate::layout::Cluster::{self, East, West};
+use crate::layout::Cluster::{self, East, Hub, West};
 use crate::registry;
 use crate::shell::{progress, until};
 
@@ -16,18 +16,9 @@ const COMMANDS: [&str; 3] = [
     "kubectl dr install plans",
 ];
 
-/// East is also the hub.
-const IMAGES: [(Cluster, &[&str]); 2] = [
-    (
-        East,
-        &[
-            "protectionzone",
-            "tsr-manager",
-            "plan-operator",
-            "workload-manager",
-            "drbd-node-agent",
-        ],
-    ),
+const IMAGES: [(Cluster, &[&str]); 3] = [
+    (Hub, &["protectionzone", "tsr-manager", "plan-operator"]),
+    (East, &["workload-manager", "drbd-node-agent"]),
     (West, &["workload-manager", "drbd-node-agent"]),
 ];
 
@@ -40,11 +31,11 @@ pub async fn install() -> anyhow::Result<()> {
 
 /// Checks that each operator is Ready, and runs the image that was pushed.
 pub async fn pulled() -> anyhow::Result<()> {
-    for (site, images) in IMAGES {
-        let api = Api::new(site, "admin").await?;
+    for (cluster, images) in IMAGES {
+        let api = Api::new(cluster, "admin").await?;
         for image in images {
             let pushed = registry::pushed(image, env!("CARGO_PKG_VERSION"))?;
-            until(&format!("{image} on {}", site.name()), async || {
+            until(&format!("{image} on {}", cluster.name()), async || {
                 let pods = api.list(&format!("{CORE}/pods")).await?;
                 let found = pods.iter().find(|pod| {
                     let mut containers = items(pod, "/status/containerStatuses").iter();
@@ -55,10 +46,10 @@ pub async fn pulled() -> anyhow::Result<()> {
                 Ok(())
             })
             .await?;
-            progress(&format!("  ok  {} runs {pushed}", site.name()));
+            progress(&format!("  ok  {} runs {pushed}", cluster.name()));
         }
     }
-    checks::no_restarts(&Cluster::SITES).await
+    checks::no_restarts(&Cluster::ALL).await
 }
 
 #[cfg(test)]
