@@ -259,9 +259,13 @@ fn the_guide_installs_all_engines_which_fail_over_and_back_and_are_uninstalled()
 #[test]
 #[ignore = "needs OpenShift's control plane: cargo xtask verify openshift"]
 fn a_namespaces_administrator_protects_tests_and_relocates_with_ramen() {
-    let lab = "--ramen --volsync --view-interval 2 --platform openshift";
+    let lab = "--ramen --volsync --bare --view-interval 2 --platform openshift";
     let t = Terminal::open_with(&Vec::from_iter(lab.split(' ')));
-    t.does("kubectl apply -f examples/ramen/1-policy.yaml; kubectl create namespace billing-ns");
+    t.does(
+        "kubectl dr install ramen --registry registry.example/dr --site east --site west -f .farshore/ramen-values.yaml
+        kubectl apply -f examples/ramen/1-policy.yaml
+        kubectl create namespace billing-ns",
+    );
     let team = Team::create(&t, "billing-ns", "admin");
     let grant = Reader::of(&t, &["docs/ramen/protect.md#As a team"]).take("create role");
     t.does(&grant.replace("--group=billing", "--serviceaccount=billing-ns:team"));
