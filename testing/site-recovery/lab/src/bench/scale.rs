@@ -144,24 +144,24 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale, rounds: usize) -> Result
     let count = scale.vms;
     let (user, vms) = (&User::new(lab, ZONE), &many_vms(count, lab.profile));
     let mut peak_mib = BTreeMap::new();
-    let begin = |step: &str| {
+    let progress = |step: &str| {
         if !lab.clock.is_virtual() {
             eprintln!("{step}");
         }
     };
-    begin("Creating the VMs");
+    progress("Creating the VMs");
     create_all(user, vms).await?;
-    begin("Protecting");
+    progress("Protecting");
     let (protect, ()) = Cost::of(lab, protect_all(user, vms)).await?;
     let groups = &create_groups(user, vms, scale.groups).await?;
-    begin("Idling for a minute");
+    progress("Idling for a minute");
     let (idle, ()) = Cost::of(lab, async {
         sleep(IDLE).await;
         Ok(())
     })
     .await?;
 
-    begin("Planned failover");
+    progress("Planned failover");
     let instances = Instances::watch(lab, Some("east"), "west", count);
     let failover = fail_over(user, groups, "planned", "west", "planned");
     let planned = Cost::of(lab, instances.during(failover)).await?;
@@ -173,15 +173,19 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale, rounds: usize) -> Result
 
     let mut pairs = Vec::new();
     for round in 1..=rounds {
-        begin(&format!("Round {round}: two failovers, and two floors"));
+        progress(&format!("Round {round}: two failovers, and two floors"));
         let failovers = rounds::failovers(user, groups, vms, round).await?;
         // The floors end the managers' processes.
         note_peaks(lab, &mut peak_mib)?;
         let floors = rounds::floors(user, groups, vms).await?;
-        pairs.extend(failovers.into_iter().zip(floors));
+        for (failover, floor) in failovers.into_iter().zip(floors) {
+            let (took, least) = (failover.seconds, floor.seconds);
+            progress(&format!("  failover {took:.1} s, floor {least:.1} s"));
+            pairs.push((failover, floor));
+        }
     }
 
-    begin("Unplanned failover");
+    progress("Unplanned failover");
     settle(lab).await?;
     lab.set_site("west", false).await?;
     // A site without power does not refuse a connection: it lets every request wait.
@@ -195,7 +199,7 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale, rounds: usize) -> Result
     note_peaks(lab, &mut peak_mib)?;
 
     // Points come after the failovers and the peaks of memory, which are those of a zone without them.
-    begin("Resyncing, and taking recovery points");
+    progress("Resyncing, and taking recovery points");
     lost.set_down(true);
     lost.set_latency(Duration::ZERO);
     lab.set_site("west", true).await?;
