@@ -93,8 +93,14 @@ fn pace(request: &FailoverRequest) -> Pace {
         Some(_) => 1,
         None => 0,
     };
+    // The mirror's reports come in batches already, and one of them ends the state.
+    let awaits_mirror = match status.and_then(|s| s.state) {
+        Some(StoppingOnSource) => request.spec.failover_type == FailoverType::Planned,
+        state => state == Some(StartingOnTarget),
+    };
+    let changing = status.filter(|_| !awaits_mirror);
     // Each member is read on both sites.
-    Pace::of_group(2 * status.map_or(0, |s| s.vm_statuses.len())).first(priority)
+    Pace::of_group(2 * changing.map_or(0, |s| s.vm_statuses.len())).first(priority)
 }
 
 /// What a request would do if it were made now, a sentence each.
